@@ -243,7 +243,7 @@ class ClientPool {
     if (!servers.some(({ rpcAddr }) => rpcAddr === address)) {
       throw new ProglogError(
         "not_found",
-        `No server in the cluster has the address ${address}`,
+        `No node in the cluster has the address ${address}`,
       );
     }
     const client = createClient({

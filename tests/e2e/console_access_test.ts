@@ -37,18 +37,21 @@ testWith(
         await cluster.run("produce", "x", "--token-file", path),
         "0\n",
       );
-      await page.getByLabel("Subject").fill("shop");
+      await page.getByLabel("User", { exact: true }).fill("shop");
       await page.getByLabel("Permission").fill("produce,consume:default");
       await page.getByRole("button", { name: "Explain" }).click();
       await page.getByText("produce:default is allowed").waitFor();
       await page.getByText("consume:default is denied").waitFor();
-      await page.getByLabel("Subject").fill("");
+      await page.getByLabel("User", { exact: true }).fill("");
       await page.getByRole("button", { name: "Explain" }).click();
       await page.getByText("shop has produce: the rule").waitFor();
       await checkAccessibility(page, "access");
 
       await submit("Roles", "New role", { Role: "staff" });
-      await submit("Roles", "Add member", { Role: "staff", User: "shop" });
+      await submit("Roles", "Add user to role", {
+        Role: "staff",
+        User: "shop",
+      });
       await submit("Grants", "New denial", {
         Principal: "role:staff",
         Permissions: "consume:pay*",

@@ -13,6 +13,7 @@ testWith(
   "the console shows local packs, the archive and a failing backup",
   () =>
     withConsole(async ({ page, cluster, workspace }) => {
+      await page.getByRole("link", { name: "Internals" }).click();
       const summary = page.getByLabel("Cluster summary");
       await cluster.run("produce", "a".repeat(50_000));
       await runStorage(cluster, "pack");
@@ -29,6 +30,9 @@ testWith(
       await summary.locator(".warn", { hasText: "behind" }).waitFor();
       await page.locator("header .warn", { hasText: "cannot use the archive" })
         .waitFor();
+      await page.getByRole("link", { name: "Overview" }).click();
+      await page.getByLabel("Problems").getByText(/archive/).first().waitFor();
+      await page.evaluate('location.hash = "#history"');
       await page.getByText(/^because it could not list/).first().waitFor();
       await checkAccessibility(page, "storage");
     }),

@@ -4,13 +4,8 @@
  * steps run in order and share one cluster.
  */
 import assert from "node:assert/strict";
-import { join } from "node:path";
 import { axe } from "../support/browser_tools.ts";
-import {
-  createClient,
-  isProglogError,
-  type ProglogClient,
-} from "../../net/client/mod.ts";
+import { isProglogError, type ProglogClient } from "../../net/client/mod.ts";
 import { chromium } from "../interop/programs.ts";
 import { testWith } from "../support/requirements.ts";
 import type { Cluster } from "./support/cluster.ts";
@@ -28,6 +23,7 @@ import {
   checkClusterView,
   checkMenuIsStable,
 } from "./support/console_cluster_steps.ts";
+import { connect } from "./support/console_sample.ts";
 import { until } from "./support/process.ts";
 
 /**
@@ -89,25 +85,25 @@ testWith(
   "the console asks before a change raises the feature level",
   () => {
     let args = ["--feature-level-pin", "3"];
-    return withConsole(async ({ page, cluster, workspace }) => {
+    return withConsole(async ({ page, cluster }) => {
       const [name] = cluster.names;
       await cluster.agent(name).stop();
       args = [];
       await cluster.launch(name);
       await cluster.leader();
-      await using client = connect(cluster, workspace.path("config"));
+      await using client = connect(cluster);
       await client.queues.put({ queue: "mail" });
       await client.produce("job");
       const getLevel = async () => (await client.status()).featureLevel.level;
       await openView(page, "Queues");
-      await page.getByRole("link", { name: "mail" }).click();
+      await page.getByRole("link", { name: "default (mail)" }).click();
       for (const reply of ["dismiss", "accept"]) {
         assert.equal(await getLevel(), 3);
         const question = page.waitForEvent("dialog").then(async (dialog) => {
           await dialog[reply]();
           return dialog.message();
         });
-        await act(page, "mail", "Pause");
+        await act(page, "default (mail)", "Pause");
         assert.match(
           await question,
           /would raise the feature level from 3 to 11/,
@@ -139,7 +135,7 @@ async function act(page, rowName: string, name: string): Promise<void> {
 }
 
 async function findLog({ page }: ConsoleSession): Promise<void> {
-  await openView(page, "Logs");
+  await openView(page, "Topics");
   await page.getByRole("row", { name: /^default 1 50/ }).waitFor();
   await checkAccessibility(page, "logs");
   const search = page.getByLabel("Search names");
@@ -189,7 +185,7 @@ async function checkExactValues(
   const times = await cluster.run("consume", ...log, "--format", "%t\\n");
   const seconds = times.trim().split("\n").map((time) => time.slice(11, 23));
   assert.notEqual(seconds[0], seconds[1]);
-  await openView(page, "Logs");
+  await openView(page, "Topics");
   await page.getByRole("link", { name: "exact" }).click();
   await page.getByText("Live, newest first; 2 records").waitFor();
   const shown = await page.getByRole("listitem").locator("time")
@@ -198,7 +194,7 @@ async function checkExactValues(
   await page.getByRole("listitem").last().getByRole("button").click();
   const expanded = await page.locator(".record-details pre").textContent();
   assert.equal(expanded, '{\n  "id": 9007199254740993,\n  "price": 1.10\n}');
-  await openView(page, "Logs");
+  await openView(page, "Topics");
   await page.getByRole("link", { name: "default" }).click();
 }
 
@@ -220,15 +216,16 @@ async function writeRecord({ page }: ConsoleSession): Promise<void> {
 }
 
 async function moveCursor({ page }: ConsoleSession): Promise<void> {
-  await page.getByRole("link", { name: "Cursors" }).click();
-  const none = page.getByText("There are no cursors yet");
-  await none.waitFor();
+  await openView(page, "Groups");
+  await page.getByText("There are no groups or cursors yet").waitFor();
   await putCursor(page);
+  await page.getByRole("link", { name: "billing" }).click();
+  await page.getByRole("row", { name: /^topic default 51 records/ }).waitFor();
   await checkAccessibility(page, "cursors");
-  const rowName = "billing";
+  const rowName = "topic default";
   const expectedText = /skips 51 records/;
   await applyChange(page, { rowName, action: "Delete", expectedText });
-  await none.waitFor();
+  await page.getByText("There is no cursor billing").waitFor();
   await putCursor(page);
   await act(page, rowName, "Reset…");
   const dialog = page.getByRole("dialog");
@@ -261,11 +258,12 @@ async function repairJobs({ page }: ConsoleSession): Promise<void> {
     { offset: "1", outcome: "OUTCOME_RETRY", retryAfterMs: "3600000" },
   ].map((result) => ({ ...result, attempt: 1 }));
   await call(page, "Queues/SettleJobs", { ...name, ...worker, results });
-  await page.getByText("Work queues are on the").waitFor();
+  await openView(page, "Groups");
+  await page.getByRole("row", { name: /^billing cursor/ }).waitFor();
   assert.equal(await page.getByRole("row", { name: /^mail/ }).count(), 0);
 
-  await openView(page, "Cluster");
-  await page.getByRole("link", { name: "has 1 dead letter" }).click();
+  await openView(page, "Overview");
+  await page.getByRole("link", { name: "has 1 dead job" }).click();
   await page.getByText("<i>550</i>").waitFor();
   await page.getByRole("button", { name: "<b>a</b>" }).click();
   await page.locator("pre", { hasText: "<b>a</b>" }).waitFor();
@@ -287,21 +285,23 @@ async function repairJobs({ page }: ConsoleSession): Promise<void> {
   await page.getByRole("link", { name: "1 Failed" }).click();
   await confirm("Discard all", "Discard", "Discarded 1 job.");
   const pauseNotice = page.getByText("This queue is paused");
-  await act(page, name.queue, "Pause");
+  await act(page, "shop/jobs (mail/eu)", "Pause");
   await pauseNotice.waitFor();
-  await act(page, name.queue, "Resume");
+  await act(page, "shop/jobs (mail/eu)", "Resume");
   await pauseNotice.waitFor({ state: "hidden" });
 
   await openView(page, "Queues");
-  await page.getByRole("row", { name: /^mail\/eu shop\/jobs 1 1 0 0 0 2 #0/ })
+  await page.getByRole("row", {
+    name: /^shop\/jobs \(mail\/eu\) 1 1 0 0 0 2 #0/,
+  })
     .waitFor();
   await checkAccessibility(page, "queues");
   await call(page, "Logs/Delete", { name: name.log });
   await call(page, "Logs/Delete", { name: `${name.log}.dead` });
 }
 
-async function findJob({ page, cluster, workspace }) {
-  await using client = connect(cluster, workspace.path("config"));
+async function findJob({ page, cluster }) {
+  await using client = connect(cluster);
   await client.topics.create("invoices", { partitionCount: 2 });
   const queue = client.queue("invoices", { attemptsMax: 1, runningMax: 1 });
   // The keys "a" and "d" are in partitions 0 and 1.
@@ -320,11 +320,15 @@ async function findJob({ page, cluster, workspace }) {
 
   await page.goto(new URL("#queues/invoices:workers", page.url()).href);
   await page.getByText("at most 1 running").waitFor();
-  await page.getByRole("row", { name: /^digest .*Asia\/Tokyo\) never \d{4}/ })
+  await page.getByRole("row", {
+    name: /digest .*Asia\/Tokyo\) root never \d{4}/,
+  })
     .waitFor();
-  await page.getByRole("button", { name: "Run now: digest" }).click();
+  await act(page, "schedule digest", "Run now…");
+  await page.getByRole("dialog").getByRole("button", { name: "Run now" })
+    .click();
   await page.getByText(/^Added job digest@/).waitFor();
-  await page.getByRole("row", { name: /^digest/ }).getByRole("link").waitFor();
+  await page.getByRole("row", { name: /digest/ }).getByRole("link").waitFor();
   await page.getByRole("link", { name: "Recent Results" }).click();
   await page.getByText('Result: {"total":12}').waitFor();
   await page.getByRole("button", { name: '"good"' }).click();
@@ -337,7 +341,7 @@ async function findJob({ page, cluster, workspace }) {
   await page.getByRole("alert").getByText(/missing/).waitFor();
   await search.fill(id);
   await search.press("Enter");
-  await page.getByText("in log invoices/1").waitFor();
+  await page.getByText("in partition 1 of topic invoices").waitFor();
   await page.locator("pre", { hasText: /<i>550<\/i>\s+at / }).waitFor();
   await checkAccessibility(page, "job-by-id");
   await page.getByRole("button", { name: /^Retry job/ }).click();
@@ -351,7 +355,7 @@ async function findJob({ page, cluster, workspace }) {
     state: "ready",
     data: "corrected",
   });
-  await page.getByRole("row", { name: /^tick/ }).getByRole("link").click();
+  await page.getByRole("row", { name: /tick/ }).getByRole("link").click();
   await page.getByText(/^tick@/).first().waitFor();
 
   await openView(page, "Queues");
@@ -397,7 +401,7 @@ async function manageTopic({ page }: ConsoleSession): Promise<void> {
   await page.getByRole("link", { name: "Partitions" }).click();
   await page.getByRole("link", { name: "Partition 2" }).click();
   await page.getByText("This page covers only partition 2").waitFor();
-  await openView(page, "Logs");
+  await openView(page, "Topics");
   await page.getByRole("row", { name: /^sales 3 3 / }).waitFor();
   assert.equal(await page.getByRole("row", { name: /^sales/ }).count(), 1);
 }
@@ -409,11 +413,10 @@ async function resetGroup({ page }: ConsoleSession): Promise<void> {
     topics: ["sales"],
     start: "START_EARLIEST",
   });
-  await openView(page, "Cursors");
-  await page.getByRole("row", { name: /sales \(3 logs\) 3 records .* no risk/ })
-    .waitFor();
   await openView(page, "Groups");
-  await page.getByRole("row", { name: /^reports #1 empty 0 sales 3 records/ })
+  await page.getByRole("row", {
+    name: /^reports #1 group empty 0 sales 3 records .* no risk/,
+  })
     .waitFor();
   await page.getByRole("link", { name }).click();
   await page.getByRole("button", { name: "Reset…" }).click();
@@ -447,7 +450,7 @@ async function call(page, name: string, request: object): Promise<void> {
 async function putCursor(page): Promise<void> {
   const put = { name: "billing", start: "START_EARLIEST" };
   await call(page, "Consumers/PutCursor", put);
-  await page.getByRole("row", { name: /^billing default 51 records/ })
+  await page.getByRole("row", { name: /default 51 records/ })
     .waitFor();
 }
 
@@ -488,7 +491,7 @@ async function applyChange(page, options: DialogChange): Promise<void> {
 }
 
 async function drainNode({ page, cluster }: ConsoleSession): Promise<void> {
-  await openView(page, "Cluster");
+  await openView(page, "Overview");
   const rowName = await cluster.leader();
   const expectedText = /2 of 3 reachable, 2 needed, tolerates 0 more failures/;
   await applyChange(page, { rowName, action: "Drain", expectedText });
@@ -498,18 +501,19 @@ async function drainNode({ page, cluster }: ConsoleSession): Promise<void> {
   await checkAccessibility(page, "drained");
   await act(page, rowName, "Return to service");
   await row.getByText("voter").waitFor();
-  await openView(page, "History");
+  await openHistory(page);
   await page.getByText(`drained ${rowName}`).first().waitFor();
 }
 
 async function changeLogs({ page, workspace, cluster }: ConsoleSession) {
-  await openView(page, "Logs");
-  await page.getByRole("button", { name: "New log" }).click();
+  await openView(page, "Topics");
+  await page.getByRole("button", { name: "New topic" }).click();
   await page.getByLabel("Name", { exact: true }).fill("old");
   await page.getByLabel("Maximum age").fill("2d");
   await checkAccessibility(page, "create");
   await page.getByRole("button", { name: "Create" }).click();
   await page.getByText("0 records, 0 B; keeps 2 days").waitFor();
+  await page.getByRole("link", { name: "Records", exact: true }).click();
   const produce = ["produce", "--log", "old", ...cluster.addresses];
   await workspace.run(produce, { stdin: "x\n".repeat(10) });
   const rowName = "old";
@@ -554,14 +558,14 @@ async function changeLogs({ page, workspace, cluster }: ConsoleSession) {
   });
   await page.getByText("51 records, offsets 0 to 50").waitFor();
   await page.getByText("keeps 7 days").waitFor();
-  const expectedText = /requests that do not name a log/;
+  const expectedText = /^Cannot delete/;
   await applyChange(page, {
     rowName: "default",
     action: "Delete",
     expectedText,
     isRejected: true,
   });
-  await openView(page, "Logs");
+  await openView(page, "Topics");
   assert.equal(await page.getByRole("link", { name: "old" }).count(), 0);
 }
 
@@ -586,7 +590,7 @@ async function navigateByKeyboard({ page }: ConsoleSession): Promise<void> {
  * list stays bounded.
  */
 async function followFastLog(
-  { page, workspace, cluster }: ConsoleSession,
+  { page, cluster }: ConsoleSession,
 ): Promise<void> {
   await page.getByText("Live, newest first; 51 records").waitFor();
   await page.evaluate(`
@@ -597,7 +601,7 @@ async function followFastLog(
       }
     }).observe({ type: "longtask" });
   `);
-  await produceEvenly(cluster, workspace.path("config"));
+  await produceEvenly(cluster);
   await page.getByText("Live, newest first; 30,051 records").waitFor();
   assert.equal(await page.getByRole("listitem").count(), 200);
 }
@@ -606,17 +610,17 @@ async function followFastLog(
  * Creates many logs, then checks paging, sorting and searching for the last
  * one.
  */
-async function checkManyLogs({ page, workspace, cluster }: ConsoleSession) {
-  await using client = connect(cluster, workspace.path("config"));
+async function checkManyLogs({ page, cluster }: ConsoleSession) {
+  await using client = connect(cluster);
   let next = 0;
   const create = async () => {
     while (next < LOG_COUNT) await createLog(client, `many/${next++}`);
   };
   await Promise.all(Array.from({ length: CREATE_CONCURRENCY }, create));
-  await openView(page, "Cluster");
+  await openView(page, "Overview");
   await page.evaluate("longestMs = 0");
   const sinceMs = performance.now();
-  await openView(page, "Logs");
+  await openView(page, "Topics");
   await page.getByRole("link", { name: "many/0", exact: true }).waitFor();
   const listMs = performance.now() - sinceMs;
   await page.getByRole("button", { name: "Show 300" }).click();
@@ -658,20 +662,9 @@ async function printPageStats(page, listMs: number): Promise<void> {
   );
 }
 
-function connect(cluster: Cluster, config: string): ProglogClient {
-  return createClient({
-    addrs: cluster.names.map((name) => cluster.agent(name).address[1]!),
-    tls: {
-      certFile: join(config, "root-client.pem"),
-      keyFile: join(config, "root-client-key.pem"),
-      caFile: join(config, "ca.pem"),
-    },
-  });
-}
-
 /** Produces 1,000 records ten times per second for three seconds. */
-async function produceEvenly(cluster: Cluster, config: string): Promise<void> {
-  const client = connect(cluster, config);
+async function produceEvenly(cluster: Cluster): Promise<void> {
+  const client = connect(cluster);
   const record = JSON.stringify({ text: "x".repeat(80) });
   const records = Array.from({ length: 1_000 }, () => record);
   for (let n = 0; n < 30; n++) {
@@ -688,7 +681,7 @@ async function produceEvenly(cluster: Cluster, config: string): Promise<void> {
  */
 async function checkEarlierHistory({ page }: ConsoleSession): Promise<void> {
   const openedMs = Date.now();
-  await openView(page, "Cluster");
+  await openView(page, "Overview");
   await page.reload();
   await page.evaluate(axe.source);
   const chart = page.getByRole("img", { name: /^Appended since \d\d:/ });
@@ -696,18 +689,19 @@ async function checkEarlierHistory({ page }: ConsoleSession): Promise<void> {
   const since = /since (\S+):/.exec(label ?? "")?.[1] ?? "";
   const clock = new Date(openedMs - 10_000).toTimeString().slice(0, 8);
   assert.ok(since < clock || since > "23:50", `${label} at ${clock}`);
-  await openView(page, "History");
-  await page.getByText(/^root created the log many/).first().waitFor();
+  await openHistory(page);
+  await page.getByText(/^root created the topic many/).first().waitFor();
 }
 
 async function loseNode({ page, cluster }: ConsoleSession): Promise<void> {
   const dead = await cluster.leader();
   await cluster.agent(dead).stop("SIGKILL");
-  await openView(page, "Cluster");
+  await openView(page, "Overview");
   await page.getByText(`${dead} unreachable; tolerates 0 more failures`)
     .waitFor();
-  await page.getByText(`${dead} is unreachable at`).first().waitFor();
-  await openView(page, "History");
+  await page.getByLabel("Problems").getByText(`proglog cluster remove ${dead}`)
+    .waitFor();
+  await openHistory(page);
   // A busy machine may have changed leaders earlier. The newest event is listed
   // first.
   await page.getByText(`took over from ${dead}`).first().waitFor();
@@ -763,4 +757,9 @@ async function fetchAsHost(
 function openView(page: ConsoleSession["page"], name: string): Promise<void> {
   return page.getByRole("navigation", { name: "Views" })
     .getByRole("link", { name }).click();
+}
+
+async function openHistory(page: ConsoleSession["page"]): Promise<void> {
+  await openView(page, "Internals");
+  await page.getByRole("link", { name: "History" }).click();
 }

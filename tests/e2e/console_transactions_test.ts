@@ -44,7 +44,7 @@ testWith(
         await page.getByLabel("Open transactions").waitFor();
       }
       const table = page.getByLabel("Open transactions");
-      await table.getByRole("row", { name: /root orders .* 3 records/ })
+      await table.getByRole("row", { name: /root topic orders .* 3 records/ })
         .waitFor();
       await checkAccessibility(page, "transactions");
       await table.getByLabel(`Abort ${id}`).click();

@@ -127,14 +127,14 @@ export const FORMS = {
   },
   role: {
     title: "New role",
-    description: "The grants and denials of a role apply to all its members.",
+    description: "The grants and denials of a role apply to all its users.",
     fields: [ROLE],
     toChanges: (
       [name = ""],
     ) => [{ operation: "create", entry: { kind: "role", name } }],
   },
   membership: {
-    title: "Add member",
+    title: "Add user to role",
     description: "The user gets the grants and denials of the role.",
     fields: [ROLE, USER],
     toChanges: ([role = "", subject = ""]) =>
@@ -181,7 +181,7 @@ const REMOVAL_EFFECTS: Readonly<Record<string, string>> = {
     "Permanently removes its credentials, grants, memberships and quotas, and rejects its name.",
   role: "Also removes its grants, denials and memberships.",
   setting:
-    "Creators regain their resources, and readers the queues of their logs.",
+    "Creators regain their resources, and readers the queues of their topics.",
   token: "Permanently revokes the token, and ends its connections.",
   certificate: "Permanently rejects every certificate with this key.",
   password:
@@ -211,7 +211,7 @@ export function listActions(entry: Entry): [string, AccessForm][] {
   }));
   const remove = action("Remove", removals, {
     description: REMOVAL_EFFECTS[kind] ??
-      "Other rules and the agents' files still apply.",
+      "Other rules and the nodes' files still apply.",
     removalLabel: "Remove",
   });
   if (kind !== "user") return [remove];
@@ -236,7 +236,7 @@ export function formatEntry(entry: Entry): string {
   if (kind === "user" || kind === "role" || kind === "setting") {
     return `${kind} ${subject || entry.name}`;
   }
-  if (kind === "membership") return `member ${subject} of ${entry.role}`;
+  if (kind === "membership") return `user ${subject} from ${entry.role}`;
   const detail = entry.id || entry.mechanism || entry.keyId.slice(0, 12) ||
     `${entry.limit}=${entry.max}`;
   return `${kind} ${detail} of ${subject}`;

@@ -154,7 +154,7 @@ function EntryTable({ tab, search, lastResult, onAction }: TableProps) {
     ? html`
       <p
         class="card empty">No ${tab
-          .name} found. The rules of the agents' files are not listed.</p>
+          .name} found. The rules of the nodes' files are not listed.</p>
     `
     : renderTable({
       label: `List of ${tab.name}`,
@@ -226,7 +226,7 @@ function ExplainForm() {
   return html`
     <h3>Explain a decision</h3>
     <form class="bar" onSubmit=${handleSubmit}>
-      <label>Subject <input name="subject" placeholder="empty for everyone" /></label>
+      <label>User <input name="subject" placeholder="empty for everyone" /></label>
       <label>Permission <input name="permission" required placeholder="consume:orders" /></label>
       <button>Explain</button>
     </form>

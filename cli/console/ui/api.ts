@@ -82,11 +82,11 @@ export async function listAll<Item>(
 
 /** Matches the error with which the proxy reports a call that an agent lacks. */
 const UNKNOWN_CALL_PATTERN =
-  /^The agent does not have the call \S+\.(Topics|Groups|Access)\//;
+  /^The (?:agent|node) does not have the call \S+\.(Topics|Groups|Access)\//;
 
 /** The message for a call or a field that the agents do not have yet. */
 export const OLDER_AGENT_MESSAGE =
-  "Cannot show this page: an agent runs an older version than the console. Upgrade all agents, or use the Logs and Cursors pages.";
+  "Cannot show this page: a node runs an older version than the console. Upgrade all nodes.";
 
 async function readError(response: Response): Promise<CallError> {
   const text = await response.text();

@@ -5,8 +5,14 @@
  */
 import type { ComponentChild, ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import {
+  describeCursor,
+  describePartition,
+  QUEUE_NAME_DEFAULT,
+} from "../../../core/text/vocabulary.ts";
 import { call } from "./api.ts";
 import type { AffectedCursor, Plan, VoterSet } from "./messages.ts";
+import { type Locate, usePartitions } from "./partitions.ts";
 import { html } from "./view.ts";
 import {
   capitalize,
@@ -202,6 +208,7 @@ function PlanView({ plan }: { readonly plan: Plan }) {
     remarks,
     refusal: rejectionReason,
   } = plan;
+  const locate = usePartitions(cursors.map(({ log }) => log));
   const deletedCount = Number(records);
   const isHarmless = deletedCount === 0 && cursors.length === 0 &&
     plan.before === undefined && rejectionReason === "";
@@ -225,11 +232,11 @@ function PlanView({ plan }: { readonly plan: Plan }) {
     ${cursors.length > 0 &&
       html`<ul>${
         cursors.slice(0, CURSORS_SHOWN_MAX).map((cursor) =>
-          html`<li>${describeCursor(cursor)}</li>`
+          html`<li>${renderCursor(cursor, locate)}</li>`
         )
       }${
         hiddenCursorCount > 0 &&
-        html`<li>and ${pluralize(hiddenCursorCount, "more cursor")}</li>`
+        html`<li>and ${pluralize(hiddenCursorCount, "more position")}</li>`
       }</ul>`}
     ${remarks.filter((remark) => !repeatsReason(remark, rejectionReason)).map((
       remark,
@@ -257,7 +264,7 @@ function describeVoters(voterSet: VoterSet): string {
   }: ${reachable} of ${voters.length} reachable, ${quorum} needed, ${tolerance}`;
 }
 
-function describeCursor(cursor: AffectedCursor) {
+function renderCursor(cursor: AffectedCursor, locate: Locate) {
   const { name, log, fromOffset, toOffset, holder } = cursor;
   const [skipped, repeated] = [cursor.skipped, cursor.repeatedRecords]
     .map(Number) as [number, number];
@@ -269,7 +276,11 @@ function describeCursor(cursor: AffectedCursor) {
   const consumerNote = holder === ""
     ? ""
     : `; the current consumer ${holder} is stopped`;
-  return html`<strong>${name}</strong> of ${log || "default"}: offset ${
+  const reader = name === QUEUE_NAME_DEFAULT
+    ? "the queue"
+    : describeCursor(name);
+  const partition = describePartition(locate(log || "default"));
+  return html`<strong>${capitalize(reader)}</strong> in ${partition}: offset ${
     formatCount(Number(fromOffset))
   } → ${formatCount(Number(toOffset))}, ${effect}${consumerNote}`;
 }

@@ -2,9 +2,16 @@
  * Turns the log lines of the nodes into sentences for the History page, and
  * merges the lines that several nodes logged for the same event.
  */
+import {
+  describeCursor,
+  describePartition,
+  parsePartition,
+  QUEUE_NAME_DEFAULT,
+} from "../../../core/text/vocabulary.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import type { LogEvent } from "./messages.ts";
 import { formatDuration, pluralize } from "./format.ts";
+import type { Locate } from "./partitions.ts";
 
 /** Log messages that are hidden because other lines describe the same event. */
 const HIDDEN_MESSAGES: ReadonlySet<string> = new Set(["member update"]);
@@ -31,13 +38,16 @@ export interface EventLine {
  * Converts events to display lines, preserving their order and merging
  * duplicates.
  */
-export function toEventLines(events: readonly LogEvent[]): EventLine[] {
+export function toEventLines(
+  events: readonly LogEvent[],
+  locate: Locate = parsePartition,
+): EventLine[] {
   const lines: EventLine[] = [];
   const latestByText = new Map<string, { line: EventLine; index: number }>();
   for (const event of events) {
     const { node, time, message } = event;
     if (HIDDEN_MESSAGES.has(message)) continue;
-    const text = describeEvent(event);
+    const text = describeEvent(event, locate);
     const previous = latestByText.get(text);
     const isDuplicate = previous !== undefined &&
       !previous.line.nodes.includes(node) &&
@@ -53,19 +63,30 @@ export function toEventLines(events: readonly LogEvent[]): EventLine[] {
 }
 
 type Fields = LogEvent["fields"];
-type Formatter = (fields: Fields, node: string) => string;
+type Formatter = (fields: Fields, node: string, locate: Locate) => string;
+
+/** Returns the logs that an administrative call may have acted on. */
+export function listNamedLogs({ message, fields }: LogEvent): string[] {
+  if (message !== LOG_MESSAGES.adminCall) return [];
+  const { act, name, log } = fields;
+  const target = act === "Logs.Alter" ? name : log;
+  return typeof target === "string" ? [target] : [];
+}
 
 /**
- * Describes an event in a sentence, such as "root created the log payments".
+ * Describes an event in a sentence, such as "root created the topic payments".
  */
-export function describeEvent({ message, fields, node }: LogEvent): string {
+export function describeEvent(
+  { message, fields, node }: LogEvent,
+  locate: Locate = parsePartition,
+): string {
   if (message === LOG_MESSAGES.adminCall) {
-    return describeAdminCall(fields, node);
+    return describeAdminCall(fields, node, locate);
   }
   const format = Object.hasOwn(EVENT_FORMATTERS, message)
     ? EVENT_FORMATTERS[message]
     : undefined;
-  return format?.(fields, node) ??
+  return format?.(fields, node, locate) ??
     `${node}: ${message}${formatDetails(fields)}`;
 }
 
@@ -84,7 +105,7 @@ const EVENT_FORMATTERS: Readonly<Record<string, Formatter>> = {
     }`,
   [LOG_MESSAGES.openedLog]: ({ last_index }, node) =>
     `${node} opened its log, up to entry ${last_index}`,
-  [LOG_MESSAGES.membersChanged]: ({ members }) => `The members are ${members}`,
+  [LOG_MESSAGES.membersChanged]: ({ members }) => `The nodes are ${members}`,
   [LOG_MESSAGES.joinedCluster]: (_, node) => `${node} joined the cluster`,
   [LOG_MESSAGES.slowSyncs]: ({ count }, node) =>
     `The disk of ${node} is slow: ${pluralize(Number(count), "slow sync")}`,
@@ -105,7 +126,7 @@ const EVENT_FORMATTERS: Readonly<Record<string, Formatter>> = {
     `${node} denied a call: ${reason}`,
   "member join": ({ member }) => `${member} is up`,
   "member leave": ({ member }) => `${member} left`,
-  "member failed": ({ member }) => `${member} is not responding`,
+  "member failed": ({ member }) => `${member} is unreachable`,
   "linked to peer": ({ peer }, node) => `${node} is connected to ${peer}`,
   "changing the members": ({ reason }) => `Membership is changing: ${reason}`,
   "bootstrapped a cluster": (_, node) => `${node} bootstrapped the cluster`,
@@ -137,19 +158,19 @@ function stripCheckNames(problem: unknown): string {
 type CallDescription = readonly [verb: string, past: string, object: Formatter];
 
 const ADMIN_CALLS: Readonly<Record<string, CallDescription>> = {
-  "Logs.Create": ["create", "created", describeLog],
+  "Logs.Create": ["create", "created", describeTopic],
   "Logs.Alter": [
     "change",
     "changed",
-    ({ name }) => `the settings of the log ${name}`,
+    ({ name }, _, locate) => `the settings of ${describeLog(name, locate)}`,
   ],
-  "Logs.Delete": ["delete", "deleted", describeLog],
+  "Logs.Delete": ["delete", "deleted", describeTopic],
   "Logs.Rename": [
     "rename",
     "renamed",
-    ({ name, newName }) => `the log ${name} to ${newName}`,
+    ({ name, newName }) => `the topic ${name} to ${newName}`,
   ],
-  Trim: ["trim", "trimmed", ({ log }) => `the log ${log ?? "default"}`],
+  Trim: ["trim", "trimmed", ({ log }, _, locate) => describeLog(log, locate)],
   TransferLeader: [
     "hand",
     "handed",
@@ -180,9 +201,9 @@ const ADMIN_CALLS: Readonly<Record<string, CallDescription>> = {
   "Storage.AcceptLoss": ["accept", "accepted", () => "the loss of records"],
   "Storage.Configure": ["change", "changed", () => "the storage settings"],
   "Storage.Erase": ["request", "requested", () => "an erasure"],
-  "Consumers.Reset": ["reset", "reset", describeCursor],
-  "Consumers.Shift": ["shift", "shifted", describeCursor],
-  "Consumers.DeleteCursor": ["delete", "deleted", describeCursor],
+  "Consumers.Reset": ["reset", "reset", describeReader],
+  "Consumers.Shift": ["shift", "shifted", describeReader],
+  "Consumers.DeleteCursor": ["delete", "deleted", describeReader],
   "Topics.Create": ["create", "created", describeTopic],
   "Topics.Adopt": ["form", "formed", describeTopic],
   "Topics.Grow": [
@@ -195,7 +216,14 @@ const ADMIN_CALLS: Readonly<Record<string, CallDescription>> = {
   "Topics.Delete": ["delete", "deleted", describeTopic],
   "Groups.Reset": ["reset", "reset", ({ name }) => `the group ${name}`],
   "Groups.Shift": ["shift", "shifted", ({ name }) => `the group ${name}`],
+  "Groups.Configure": [
+    "configure",
+    "configured",
+    ({ name }) => `the group ${name}`,
+  ],
   "Groups.Delete": ["delete", "deleted", describeGroups],
+  "Queues.PutSchedule": ["change", "changed", describeSchedule],
+  "Queues.RunSchedule": ["run", "ran", describeSchedule],
   "Transactions.AbortTransaction": [
     "abort",
     "aborted",
@@ -209,12 +237,16 @@ const END_DRAIN_CALL: CallDescription = [
   (_, node) => `${node} back into service`,
 ];
 
-function describeLog({ name, wholeTopic }: Fields): string {
-  return `the ${wholeTopic ? "topic" : "log"} ${name}`;
+function describeLog(log: unknown, locate: Locate): string {
+  return describePartition(locate(`${log ?? "default"}`));
 }
 
 function describeTopic({ name }: Fields): string {
   return `the topic ${name}`;
+}
+
+function describeSchedule({ id, topic }: Fields): string {
+  return `the schedule ${id} of topic ${topic}`;
 }
 
 function describeGroups({ filter = {} }: Fields): string {
@@ -225,11 +257,22 @@ function describeGroups({ filter = {} }: Fields): string {
   return `${groups}${formatDetails(conditions)}`;
 }
 
-function describeCursor({ name, log }: Fields): string {
-  return `the cursor ${name} of the log ${log ?? "default"}`;
+function describeReader(
+  { name, log }: Fields,
+  _: string,
+  locate: Locate,
+): string {
+  const reader = name === QUEUE_NAME_DEFAULT
+    ? "the queue"
+    : describeCursor(`${name}`);
+  return `${reader} of ${describeLog(log, locate)}`;
 }
 
-function describeAdminCall(fields: Fields, node: string): string {
+function describeAdminCall(
+  fields: Fields,
+  node: string,
+  locate: Locate,
+): string {
   const { act, subject, outcome } = fields;
   const name = `${act}`;
   const description = name === "Drain"
@@ -239,7 +282,7 @@ function describeAdminCall(fields: Fields, node: string): string {
     : undefined;
   if (description === undefined) return `${subject} called ${name}: ${outcome}`;
   const [verb, pastTense, formatObject] = description;
-  const object = formatObject(fields, node);
+  const object = formatObject(fields, node, locate);
   return outcome === "done"
     ? `${subject} ${pastTense} ${object}`
     : `${subject} tried to ${verb} ${object}: ${outcome}`;

@@ -19,7 +19,7 @@ interface Props {
 
 /** Reads the records, reports what the export contains, and offers it for download. */
 export function ExportDialog(props: Props): ComponentChild {
-  const { source: { kind, name }, query, onClose } = props;
+  const { source: { kind, name, title = name }, query, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [result] = useState(() => new RecordExport());
   const [controller] = useState(() => new AbortController());
@@ -50,7 +50,7 @@ export function ExportDialog(props: Props): ComponentChild {
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="export-title">
       <form onSubmit=${handleSubmit}>
-        <h2 id="export-title">Export from ${name}</h2>
+        <h2 id="export-title">Export from ${title}</h2>
         <p>${describeScope(query)}</p>
         <div class="plan" role="status">${status}</div>
         <p class="quiet">${renderInlineCode(hint)}</p>

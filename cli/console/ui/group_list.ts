@@ -1,14 +1,14 @@
-/** Polls consumer groups, and keeps the history of their lag while a page is open. */
+/** Lists groups, and keeps the history of the lag of a group while its page is open. */
 import { useRef } from "preact/hooks";
 import { call, listAll } from "./api.ts";
-import { compareNames } from "./format.ts";
-import { compareByUrgency, type LagTotals, sumGroupLags } from "./lag.ts";
+import { countWorstCase, type LagTotals, sumGroupLags } from "./lag.ts";
 import type { Group } from "./messages.ts";
 import { type PollState, usePolling } from "./polling.ts";
+import { isUnsupportedCallError } from "./queue_list.ts";
 
 const POLL_INTERVAL_MS = 3_000;
-/** Maximum number of samples for each group of a list, and for a group on its own page. */
-const SAMPLES_MAX = { list: 30, page: 1_200 };
+/** Maximum number of samples of the lag, which cover one hour. */
+const SAMPLES_MAX = 1_200;
 
 /** The number of unread records at one time, in the worst case. */
 export interface LagSample {
@@ -25,20 +25,15 @@ export interface TrackedGroup {
   readonly samples: readonly LagSample[];
 }
 
-/**
- * Polls the groups, the most urgent first. If `topic` is not empty, it returns
- * only the groups of that topic, and their lag in it.
- */
-export function useGroups(topic: string): PollState<readonly TrackedGroup[]> {
-  const latest = useRef<readonly TrackedGroup[]>([]);
-  const load = async () => {
-    const groups = await listAll<Group>("proglog.v1.Groups/List", "groups", {
-      filter: { topic },
-    });
-    const options = { topic, atMs: Date.now(), samplesMax: SAMPLES_MAX.list };
-    return latest.current = trackGroups(latest.current, groups, options);
-  };
-  return usePolling(load, POLL_INTERVAL_MS);
+/** Fetches the groups of one topic, or of all. Nodes without groups have none. */
+export async function listGroups(topic: string): Promise<Group[]> {
+  try {
+    const request = { filter: { topic } };
+    return await listAll<Group>("proglog.v1.Groups/List", "groups", request);
+  } catch (error) {
+    if (isUnsupportedCallError(error)) return [];
+    throw error;
+  }
 }
 
 /**
@@ -49,54 +44,19 @@ export function useGroup(
   name: string,
   reloadKey: unknown,
 ): PollState<TrackedGroup> {
-  const latest = useRef<readonly TrackedGroup[]>([]);
-  const load = async () => {
+  const samples = useRef<readonly LagSample[]>([]);
+  const load = async (): Promise<TrackedGroup> => {
     const group = await call<Group>("proglog.v1.Groups/Describe", { name });
-    const samplesMax = SAMPLES_MAX.page;
-    const options = { topic: "", atMs: Date.now(), samplesMax };
-    latest.current = trackGroups(latest.current, [group], options);
-    return latest.current[0]!;
-  };
-  return usePolling(load, POLL_INTERVAL_MS, [reloadKey]);
-}
-
-interface TrackOptions {
-  /** The only topic whose lag counts, or an empty string for all. */
-  readonly topic: string;
-  readonly atMs: number;
-  readonly samplesMax: number;
-}
-
-/** Adds a sample to the history of each group, and returns the most urgent first. */
-export function trackGroups(
-  previous: readonly TrackedGroup[],
-  groups: readonly Group[],
-  { topic, atMs, samplesMax }: TrackOptions,
-): TrackedGroup[] {
-  const histories = new Map(
-    previous.map(({ group, samples }) => [group.name, samples]),
-  );
-  return groups.map((group) => {
-    const topics = group.topics.filter((item) =>
-      topic === "" || item.topic === topic
-    );
-    const lag = sumGroupLags(topics);
-    const history = histories.get(group.name) ?? [];
-    const records = lag.records + (lag.unknown?.records ?? 0);
-    const samples = [...history, { atMs, records }];
-    const uncommittedCount = topics.reduce(
-      (sum, item) => sum + item.uncommittedCount,
+    const lag = sumGroupLags(group.topics);
+    const sample = { atMs: Date.now(), records: countWorstCase(lag) };
+    samples.current = [...samples.current, sample].slice(-SAMPLES_MAX);
+    const uncommittedCount = group.topics.reduce(
+      (sum, topic) => sum + topic.uncommittedCount,
       0,
     );
-    return {
-      group,
-      lag,
-      uncommittedCount,
-      samples: samples.slice(-samplesMax),
-    };
-  }).sort((a, b) =>
-    compareByUrgency(a.lag, b.lag) || compareNames(a.group.name, b.group.name)
-  );
+    return { group, lag, uncommittedCount, samples: samples.current };
+  };
+  return usePolling(load, POLL_INTERVAL_MS, [reloadKey]);
 }
 
 /** Returns the state of a group as the console shows it, such as "stable". */

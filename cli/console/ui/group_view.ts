@@ -27,7 +27,7 @@ import {
   LOSS_COLUMN,
   TIME_LAG_COLUMN,
 } from "./lag_columns.ts";
-import { formatPartitionLink, renderTopicLink } from "./links.ts";
+import { renderPartitionLink, renderTopicLink } from "./links.ts";
 import { Menu } from "./menu.ts";
 import type {
   Group,
@@ -36,6 +36,7 @@ import type {
   GroupPartition,
 } from "./messages.ts";
 import { ResetGroupDialog } from "./reset_dialog.ts";
+import { ShareGroupQueues, ShareGroupSettings } from "./share_group.ts";
 import { renderTable } from "./table.ts";
 import { html, isReadOnly, renderPollStatus, renderTitle } from "./view.ts";
 
@@ -74,11 +75,10 @@ export function GroupView({ name }: { readonly name: string }) {
 function describeGroup(group: Group): string {
   const { memberCount, protocol, owner, activeMs } = group;
   return [
-    describeState(group),
+    `${describeState(group)} ${group.type === "share" ? "share " : ""}group`,
     memberCount > 0 && pluralize(memberCount, "member"),
     memberCount > 0 && protocol !== "" && `${protocol} assignment`,
     group.type === "consumer" && "consumer protocol",
-    group.type === "share" && "share group",
     memberCount === 0 && `last active ${formatAge(Number(activeMs))}`,
     owner !== "" && `owned by ${owner}`,
   ].filter(Boolean).join(", ");
@@ -89,6 +89,7 @@ function renderDetails(
 ) {
   const lags = samples.map(({ records }) => records);
   const trend = findTrend(lags);
+  const isShareGroup = group.type === "share";
   const bound = lag.unknown?.records ? "at most" : "at least";
   const title = lag.unknown ? `Total lag, ${bound}` : "Total lag";
   const line = { name: trend ? `records, ${trend}` : "records", values: lags };
@@ -99,6 +100,8 @@ function renderDetails(
     ${describeOverrides(group).map((text) =>
       html`<p class="notice">${text}</p>`
     )}
+    ${isShareGroup && html`<${ShareGroupQueues} group=${group} />`}
+    ${isShareGroup && html`<${ShareGroupSettings} group=${group} />`}
     ${group.topics.length > 0 && renderTopics(group)}
     ${group.members.length > 0 && renderMembers(group)}
     ${group.topics.length > 0 && renderPartitions(group)}
@@ -191,21 +194,18 @@ function renderPartitions({ topics, members }: Group) {
     progress.partitions.map((item) => ({
       ...item,
       topic: progress.topic,
+      partitionCount: progress.partitions.length,
       lag: getPartitionLag(progress, item),
     }))
   ).sort((a, b) => compareByUrgency(a.lag, b.lag));
   type Item = typeof items[number];
-  const renderName = ({ topic, partition }: Item) =>
-    html`<a href=${
-      formatPartitionLink(topic, partition)
-    }>${topic} / ${partition}</a>`;
   const formatCommitted = ({ committedOffset }: Item) =>
     committedOffset === undefined ? "–" : formatCount(Number(committedOffset));
   return renderTable<Item>({
     label: "Partitions",
     noun: "partition",
     columns: [
-      ["Partition", "wrap", renderName],
+      ["Partition", "wrap", renderPartitionLink],
       ["Member", "wide name", ({ memberId }) => names.get(memberId) ?? "–"],
       ["Committed", "number wide", formatCommitted],
       ["End", "number wide", (item) => formatCount(Number(item.nextOffset))],
@@ -231,7 +231,7 @@ function DeleteGroupDialog({ group, onClose }: DialogProps) {
       pluralize(topics.length, "topic")
     } will be deleted. No records are deleted.</p>`;
   return html`
-    <${ChangeDialog} title="Delete the group ${name}" confirmLabel="Delete"
+    <${ChangeDialog} title="Delete group ${name}" confirmLabel="Delete"
       description="A consumer that joins it later starts as its auto.offset.reset setting says."
       method="proglog.v1.Groups/Delete" request=${{ filter: { names: [name] } }}
       checkResult=${checkDeletion} renderResult=${renderResult}

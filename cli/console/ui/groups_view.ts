@@ -1,10 +1,17 @@
-/** The Groups page. A topic's page uses its table too. */
+/** The Groups page: groups, share groups and cursors. A topic's page uses its table too. */
+import type { ComponentChild } from "preact";
 import { useState } from "preact/hooks";
+import {
+  describeEmptyListing,
+  type MissingPermissions,
+  renderFilterNotice,
+  useMissingPermissions,
+} from "./filtered_listing.ts";
 import { containsText, formatCount, pluralize } from "./format.ts";
-import { describeState, type TrackedGroup, useGroups } from "./group_list.ts";
 import { findTrend } from "./lag.ts";
 import { LAG_COLUMN, LOSS_COLUMN, TIME_LAG_COLUMN } from "./lag_columns.ts";
-import { formatGroupLink, renderTopicLink } from "./links.ts";
+import { renderTopicLink } from "./links.ts";
+import { type Reader, type TrackedReader, useReaders } from "./reader_list.ts";
 import { Sparkline } from "./sparkline.ts";
 import { type Column, renderTable } from "./table.ts";
 import { getInputValue, html, renderPollStatus } from "./view.ts";
@@ -15,61 +22,63 @@ export function GroupsView() {
   return html`
     <div class="head">
       <h2>Groups</h2>
-      <input type="search" placeholder="Group or topic…" value=${search} data-find
-        aria-label="Group or topic"
+      <input type="search" placeholder="Name or topic…" value=${search} data-find
+        aria-label="Name or topic"
         onInput=${(event: Event) => setSearch(getInputValue(event))} />
     </div>
     <${GroupTable} search=${search} />
+    <p class="after">Job queues are on the <a href="#queues">Queues</a> page.</p>
   `;
 }
 
 interface TableProps {
-  /** The topic whose groups are listed. By default, all groups are. */
+  /** The topic whose readers are listed. By default, all readers are. */
   readonly topic?: string;
-  /** Text that the name of a group or of one of its topics must contain. */
+  /** Text that the name of a reader or of one of its topics must contain. */
   readonly search?: string;
 }
 
-/** Polls the groups and renders a row for each, the most urgent first. */
+/** Polls the readers and renders a row for each, the most urgent first. */
 export function GroupTable({ topic = "", search = "" }: TableProps) {
-  const { data: groups, failure } = useGroups(topic);
-  const items = groups?.filter(({ group: { name, topics } }) =>
-    containsText(name, search) ||
-    topics.some(({ topic }) => containsText(topic, search))
+  const state = useReaders(topic);
+  const missing = useMissingPermissions(["group", "cursor"], topic);
+  const items = state.data?.filter(({ name, topics }) =>
+    [name, ...topics].some((text) => containsText(text, search))
   );
   return html`
-    ${renderPollStatus({ data: groups, failure })}
-    ${items?.length === 0 ? renderEmptyState(search) : items && renderTable({
-      label: "Consumer groups",
-      noun: "group",
-      columns: COLUMNS,
-      items,
-      getKey: ({ group }) => group.name,
-    })}
+    ${renderPollStatus(state)}
+    ${renderFilterNotice(missing)}
+    ${items?.length === 0
+      ? renderEmptyState(search, missing)
+      : items && renderTable({
+        label: "Groups and cursors",
+        noun: "reader",
+        columns: COLUMNS,
+        items,
+        getKey: ({ key }) => key,
+      })}
   `;
 }
 
-function renderEmptyState(search: string) {
+function renderEmptyState(search: string, missing: MissingPermissions) {
   if (search !== "") {
-    return html`<p class="card empty">No group matches “${search}”.</p>`;
+    return html`<p class="card empty">No name matches “${search}”.</p>`;
   }
   return html`
     <div class="card empty">
-      <p>There are no consumer groups that you may see.</p>
-      <p class="quiet">A Kafka consumer creates its group when it joins. To see the
-        groups of other users, you need the permission “admin” on “*”.</p>
+      <p>${describeEmptyListing("groups or cursors", missing)}</p>
+      <p
+        class="quiet">A Kafka consumer creates its group when it joins, and${" "}
+        <code>proglog consume --cursor NAME</code> creates a cursor.</p>
     </div>
   `;
 }
 
-const COLUMNS: readonly Column<TrackedGroup>[] = [
-  ["Group", "name", renderName],
+const COLUMNS: readonly Column<TrackedReader>[] = [
+  ["Name", "name", renderName],
+  ["Kind", "wide", ({ kind }) => kind],
   ["State", "wide", renderState],
-  [
-    "Members",
-    "number wide widest",
-    ({ group }) => formatCount(group.memberCount),
-  ],
+  ["Members", "number wide widest", formatMemberCount],
   ["Topics", "wide name short", renderTopics],
   LAG_COLUMN,
   ["Trend", "wide widest trend", renderTrend],
@@ -77,35 +86,41 @@ const COLUMNS: readonly Column<TrackedGroup>[] = [
   LOSS_COLUMN,
 ];
 
-function renderName({ group, samples }: TrackedGroup) {
-  const { name, memberCount } = group;
-  const trend = findTrend(samples.map(({ records }) => records)) ?? "steady";
+/** Renders a link to the page of a reader. */
+export function renderReaderLink({ name, link }: Reader): ComponentChild {
+  return html`<a href=${link} title=${name}><strong>${name}</strong></a>`;
+}
+
+function renderName(reader: TrackedReader) {
+  const { kind, state, memberCount, recentLags } = reader;
+  const trend = findTrend(recentLags) ?? "steady";
   const summary = [
-    describeState(group),
-    memberCount > 0 && pluralize(memberCount, "member"),
+    `${state} ${kind}`,
+    kind !== "cursor" && memberCount > 0 && pluralize(memberCount, "member"),
     trend !== "steady" && `lag ${trend}`,
   ].filter(Boolean).join(", ");
   return html`
-    <a href=${formatGroupLink(name)} title=${name}><strong>${name}</strong></a>
+    ${renderReaderLink(reader)}
     <small class="phone">${summary}</small>
   `;
 }
 
-function renderState({ group }: TrackedGroup) {
-  const state = describeState(group);
+function renderState({ state }: Reader) {
   return html`<span class="role group-${state}">${state}</span>`;
 }
 
-function renderTopics({ group: { topics } }: TrackedGroup) {
-  const [first, ...others] = topics;
+function formatMemberCount({ kind, memberCount }: Reader): string {
+  return kind === "cursor" ? "–" : formatCount(memberCount);
+}
+
+function renderTopics({ topics: [first, ...others] }: Reader) {
   if (first === undefined) return "–";
-  return html`${renderTopicLink(first.topic)}${
+  return html`${renderTopicLink(first)}${
     others.length > 0 && ` and ${formatCount(others.length)} more`
   }`;
 }
 
-function renderTrend({ samples }: TrackedGroup) {
-  const lags = samples.map(({ records }) => records);
+function renderTrend({ recentLags: lags }: TrackedReader) {
   if (lags.every((lag) => lag === 0)) return "–";
   const trend = findTrend(lags) ?? "measuring";
   const className = trend === "rising" || trend === "falling" ? "" : "quiet";

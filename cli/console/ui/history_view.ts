@@ -1,10 +1,11 @@
 /**
- * The History page: the incidents and events of `proglog doctor history`, newest
+ * The History tab: the incidents and events of `proglog doctor history`, newest
  * first.
  */
 import { useMemo, useState } from "preact/hooks";
-import { toEventLines } from "./event_text.ts";
+import { listNamedLogs, toEventLines } from "./event_text.ts";
 import { formatEventTime, Incident } from "./incident.ts";
+import { usePartitions } from "./partitions.ts";
 import { useReport } from "./report.ts";
 import { getInputValue, html, renderFailure } from "./view.ts";
 import { formatCount } from "./format.ts";
@@ -15,21 +16,21 @@ const EVENTS_MAX = 300;
 export function HistoryView() {
   const { data: report, failure } = useReport();
   const [search, setSearch] = useState("");
-  const allLines = useMemo(() => toEventLines(report?.events ?? []).reverse(), [
+  const events = report?.events ?? [];
+  const locate = usePartitions(events.flatMap(listNamedLogs));
+  const allLines = useMemo(() => toEventLines(events, locate).reverse(), [
     report,
+    locate,
   ]);
   const needle = search.toLowerCase();
   const matchingLines = allLines.filter(({ text, raw }) =>
     `${text}\n${raw}`.toLowerCase().includes(needle)
   );
   return html`
-    <div class="head">
-      <h2>History</h2>
-    </div>
     ${renderFailure(failure)}
     ${report === undefined
       ? failure === "" && html`<p class="quiet" role="status">
-        Collecting logs from all nodes…</p>`
+        Collecting events from all nodes…</p>`
       : html`
         ${report.explanations.length === 0
           ? html`

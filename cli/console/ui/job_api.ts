@@ -1,7 +1,7 @@
 /** API calls that list, retry and discard the jobs of a work queue. */
 import { encodeBase64 } from "../../text/record_to_json.ts";
 import { call } from "./api.ts";
-import type { Job, JobChanges, LogInfo, Queue, Schedule } from "./messages.ts";
+import type { Job, JobChanges, Queue, Schedule } from "./messages.ts";
 import { isUnsupportedCallError, type Tab } from "./queue_list.ts";
 
 /** Identifies a queue by its log and its name. */
@@ -114,20 +114,19 @@ export function getJob(
 }
 
 /** Fetches the job with an ID, which may be in any partition of the queue's topic. */
-export async function findJob(queue: QueueName, id: string): Promise<Job> {
+export async function findJob(queue: Queue, id: string): Promise<Job> {
   // An agent without schedules would ignore the ID and return job 0.
-  if (await listSchedules(queue) === undefined) {
-    throw new Error("Cannot find a job by ID: the agent is older than 0.8.0");
+  if (await listSchedules(queue.topic) === undefined) {
+    throw new Error("Cannot find a job by ID: the node is older than 0.8.0");
   }
-  const request = { log: await findTopic(queue), queue: queue.name, id };
+  const request = { log: queue.topic, queue: queue.name, id };
   return await call<Job>("proglog.v1.Queues/GetJob", request);
 }
 
-/** Fetches the schedules of a queue's topic. Returns undefined if the agent is too old. */
+/** Fetches the schedules of a topic. Returns undefined if the node is too old. */
 export async function listSchedules(
-  queue: QueueName,
+  topic: string,
 ): Promise<readonly Schedule[] | undefined> {
-  const topic = await findTopic(queue);
   try {
     const { schedules } = await call<{ schedules: Schedule[] }>(
       "proglog.v1.Queues/ListSchedules",
@@ -140,21 +139,21 @@ export async function listSchedules(
   }
 }
 
-/** Adds one job of a schedule now, and returns the job's ID. */
-export async function runSchedule(
-  queue: QueueName,
-  id: string,
-): Promise<string> {
-  const { jobId } = await call<{ jobId: string }>(
-    "proglog.v1.Queues/RunSchedule",
-    { topic: await findTopic(queue), id },
-  );
-  return jobId;
+/** Identifies a schedule by its topic and its ID. */
+interface ScheduleName {
+  readonly topic: string;
+  readonly id: string;
 }
 
-async function findTopic({ log }: QueueName): Promise<string> {
-  const info = await call<LogInfo>("proglog.v1.Logs/Describe", { name: log });
-  return info.topic ?? log;
+/** Adds one job of a schedule now, and returns the job's ID. */
+export async function runSchedule(name: ScheduleName): Promise<string> {
+  const method = "proglog.v1.Queues/RunSchedule";
+  return (await call<{ jobId: string }>(method, name)).jobId;
+}
+
+/** Removes a schedule. The jobs that it has added stay. */
+export async function removeSchedule(name: ScheduleName): Promise<void> {
+  await call("proglog.v1.Queues/PutSchedule", { ...name, delete: true });
 }
 
 /** Returns a selection that contains a single job. */
@@ -222,7 +221,7 @@ export async function changeJobs(
     const dryRun = { ...request, ...selection, dryRun: true };
     if (!(await call<JobChanges>(method, dryRun)).acceptsValue) {
       throw new Error(
-        "Cannot correct the value: the agent is older than 0.9.0",
+        "Cannot correct the value: the node is older than 0.9.0",
       );
     }
   }

@@ -1,5 +1,6 @@
 /** Asks for confirmation before jobs are retried or discarded. */
 import { useEffect, useRef, useState } from "preact/hooks";
+import { formatQueueTitle } from "../../../core/text/vocabulary.ts";
 import {
   changeJobs,
   formatJobState,
@@ -12,6 +13,7 @@ import {
   toJobSelection,
 } from "./job_api.ts";
 import type { Job } from "./messages.ts";
+import { usePartitions } from "./partitions.ts";
 import type { Tab } from "./queue_list.ts";
 import { decodeBase64 } from "./rows.ts";
 import { getInputValue, html } from "./view.ts";
@@ -46,6 +48,7 @@ export function JobDialog(props: Props) {
   const queue = isWholeTab || target.log === ""
     ? props.queue
     : { ...props.queue, log: target.log };
+  const locate = usePartitions([queue.log]);
   const state = isWholeTab ? target : formatJobState(target);
   const [selection, setSelection] = useState<JobSelection | undefined>(
     isWholeTab ? undefined : toJobSelection(target),
@@ -101,7 +104,8 @@ export function JobDialog(props: Props) {
         ${otherQueues.length > 0 &&
           html`
             <p
-              class="warn">The log's other queues will also run a retried job: ${otherQueues
+              class="warn">Other queues of the topic will also run a retried job: ${otherQueues
+                .map((name) => formatQueueTitle(locate(queue.log).topic, name))
                 .join(", ")}.</p>
           `}
         ${retriesDead && !isWholeTab && html`
@@ -112,7 +116,7 @@ export function JobDialog(props: Props) {
         ${action === "discard" && state !== "dead" && html`
           <label class="choice"><input type="checkbox" checked=${drop}
             onChange=${() =>
-              setDrop(!drop)} /> Do not keep a dead letter</label>
+              setDrop(!drop)} /> Do not keep it as a dead job</label>
         `}
         ${failure !== "" && html`<p class="bad" role="alert">${failure}</p>`}
         <p class="actions">
@@ -161,7 +165,7 @@ function describeEffect({ action, state, drop }: {
   if (state === "dead") {
     return action === "retry"
       ? "A retried dead job is due at once, and starts with no failed attempts."
-      : "A discarded dead job is removed from this list and can no longer be retried. If it has a dead letter, that stays readable.";
+      : "A discarded dead job is removed from this list and can no longer be retried. Its record is not deleted.";
   }
   const abortNote = state === "running" ? "The worker aborts the job. " : "";
   if (action === "retry") {

@@ -3,9 +3,11 @@
  * expands to show its record, result and stack trace.
  */
 import { useEffect, useState } from "preact/hooks";
+import { describePartition } from "../../../core/text/vocabulary.ts";
 import { formatJobState, getJob, type QueueName } from "./job_api.ts";
 import type { JobRequest } from "./job_dialog.ts";
 import type { Job, WireRecord } from "./messages.ts";
+import { type Locate, usePartitions } from "./partitions.ts";
 import { RecordDetails } from "./record_list.ts";
 import { Row } from "./rows.ts";
 import { html, isReadOnly } from "./view.ts";
@@ -23,7 +25,7 @@ import {
 const STATE_CLASSES: Readonly<Record<string, string>> = {
   running: "leader",
   retrying: "drained",
-  dead: "silent",
+  dead: "unreachable",
 };
 
 interface Props {
@@ -33,22 +35,27 @@ interface Props {
    * Whether the jobs include their complete records, which are then shown
    * expanded.
    */
-  readonly isExpanded: boolean;
+  readonly isExpanded?: boolean;
   readonly onRequest: (request: JobRequest) => void;
 }
 
 /** Renders a list of jobs. */
 export function JobList({ jobs, ...props }: Props) {
+  const locate = usePartitions(jobs.map(({ log }) => log));
   return html`
     <ol class="card jobs" aria-label="Jobs">${jobs.map((job) =>
-      html`<${JobItem} key=${`${job.offset} ${job.letter}`} job=${job} ...${props} />`
+      html`
+        <${JobItem} key=${`${job.log} ${job.offset} ${job.letter}`} job=${job} locate=${locate}
+          ...${props} />
+      `
     )}</ol>
   `;
 }
 
 function JobItem(
-  { job, queue, isExpanded, onRequest }: Omit<Props, "jobs"> & {
+  { job, queue, locate, isExpanded = false, onRequest }: Omit<Props, "jobs"> & {
     readonly job: Job;
+    readonly locate: Locate;
   },
 ) {
   const [isOpen, setOpen] = useState(isExpanded);
@@ -57,7 +64,8 @@ function JobItem(
   const result = toResultRow(job);
   const isFinished = state === "done" || state === "resolved";
   // A retry makes a job due, which these already are.
-  const isDue = state === "ready" || state === "blocked";
+  const isDue = state === "ready" || state === "blocked" ||
+    (state === "retrying" && Number(job.dueMs) <= Date.now());
   const renderActionButton = (action: JobRequest["action"], label: string) =>
     html`
       <button aria-label="${label} job ${job.offset}"
@@ -71,7 +79,7 @@ function JobItem(
           <span class="role ${STATE_CLASSES[state] ?? ""}">${job.isCanceled
             ? "canceled"
             : state}</span>
-          <span class="quiet">${describeJob(job, Date.now())}</span></p>
+          <span class="quiet">${describeJob(job, locate, Date.now())}</span></p>
         ${job.reason !== "" && html`<p class="job-reason">${job.reason}</p>`}
         ${result !== undefined &&
           html`<p class="job-reason text">Result: ${renderPreview(result)}</p>`}
@@ -104,7 +112,7 @@ function JobDetails(
   const [fullJob, setFullJob] = useState<Job>();
   const [message, setMessage] = useState("Loading…");
   useEffect(() => {
-    getJob(queue, job).then(
+    getJob({ ...queue, log: job.log || queue.log }, job).then(
       setFullJob,
       (error) => setMessage(errorMessage(error)),
     );
@@ -146,7 +154,7 @@ function toRow({ record, offset, appendTimeMs }: Job): Row | undefined {
   return record && new Row(record, position);
 }
 
-function describeJob(job: Job, nowMs: number): string {
+function describeJob(job: Job, locate: Locate, nowMs: number): string {
   const { attempts, earlierAttempts = 0, worker } = job;
   const hasDied = ["dead", "resolved"].includes(formatJobState(job));
   const dueMs = Number(job.dueMs);
@@ -159,7 +167,7 @@ function describeJob(job: Job, nowMs: number): string {
   else if (dueMs > 0) timeText = `due for ${age}`;
   return [
     timeText,
-    job.log !== "" && `in log ${job.log}`,
+    job.log !== "" && `in ${describePartition(locate(job.log))}`,
     attempts > 0 && `failed ${pluralize(attempts, "time")}`,
     earlierAttempts > 0 && `${earlierAttempts} before it was retried`,
     job.isForeign === true && "of an earlier or another topic",

@@ -83,9 +83,13 @@ export function sumLags(lags: readonly (Lag | undefined)[]): LagTotals {
 /** Orders lags by lost records, then by time until loss, then by size, in the worst case. */
 export function compareByUrgency(a: LagTotals, b: LagTotals): number {
   const [aMs, bMs] = [getSoonestLossMs(a), getSoonestLossMs(b)];
-  const count = (lag: LagTotals) => lag.records + (lag.unknown?.records ?? 0);
   return b.lostRecords - a.lostRecords || (aMs === bMs ? 0 : aMs - bMs) ||
-    count(b) - count(a);
+    countWorstCase(b) - countWorstCase(a);
+}
+
+/** Returns the number of unread records in the worst case. */
+export function countWorstCase({ records, unknown }: LagTotals): number {
+  return records + (unknown?.records ?? 0);
 }
 
 function getSoonestLossMs({ timeToLossMs, unknown }: LagTotals): number {

@@ -1,17 +1,21 @@
 /** The URL fragments of the console's pages, and links to them. */
 import type { ComponentChild } from "preact";
+import {
+  describePartition,
+  type Partition,
+} from "../../../core/text/vocabulary.ts";
 import { html } from "./view.ts";
 
-/** A view, such as "#logs", and the log, topic, group or queue that it shows. */
+/** A view, such as "#topics", and the topic, group or queue that it shows. */
 export interface Route {
   readonly view: string;
   readonly path: string;
 }
 
-/** Parses a URL fragment such as "#logs/orders". */
+/** Parses a URL fragment such as "#topics/orders". */
 export function parseRoute(hash: string): Route {
   const [view = "", ...segments] = decodeFragment(hash).split("/");
-  return { view: view || "#cluster", path: segments.join("/") };
+  return { view: view || "#overview", path: segments.join("/") };
 }
 
 function decodeFragment(hash: string): string {
@@ -27,11 +31,6 @@ export function formatGroupLink(name: string): string {
   return `#groups/${encodeURIComponent(name)}`;
 }
 
-/** Returns the topic that a log's name suggests: "orders" for "orders/7". */
-export function stripPartition(log: string): string {
-  return log.replace(/\/\d+$/, "");
-}
-
 /** Renders a link to the page of a topic. */
 export function renderTopicLink(name: string): ComponentChild {
   return html`<a href="#topics/${name}" title=${name}>${name}</a>`;
@@ -40,6 +39,13 @@ export function renderTopicLink(name: string): ComponentChild {
 /** Returns the fragment of the page of a partition's log. */
 export function formatPartitionLink(topic: string, partition: number): string {
   return partition === 0 ? `#logs/${topic}` : `#logs/${topic}/${partition}`;
+}
+
+/** Renders a link to the page of a partition, such as "partition 1 of topic orders". */
+export function renderPartitionLink(target: Partition): ComponentChild {
+  const link = formatPartitionLink(target.topic, target.partition);
+  const text = describePartition(target);
+  return html`<a href=${link} title=${text}>${text}</a>`;
 }
 
 const TOPIC_TABS = ["Records", "Partitions", "Groups", "Settings"];

@@ -1,6 +1,7 @@
 /** Polls the list of logs, and renders it as a sortable table. A topic takes one row. */
 import type { ComponentChild } from "preact";
 import { useMemo, useRef } from "preact/hooks";
+import { describePartition } from "../../../core/text/vocabulary.ts";
 import { call } from "./api.ts";
 import {
   createSnapshot,
@@ -9,6 +10,7 @@ import {
   sortLogs,
 } from "./log_rates.ts";
 import type { LogInfo } from "./messages.ts";
+import { toPartition } from "./partitions.ts";
 import { formatRetention, type RetentionDefaults } from "./summary.ts";
 import { type PollState, usePolling } from "./polling.ts";
 import { Sparkline } from "./sparkline.ts";
@@ -121,11 +123,11 @@ export function LogTable(
     [snapshot, order, rowsMax, defaults?.retentionBytes, defaults?.retentionMs],
   );
   return html`
-    <section class="card" aria-label="Logs and topics">
+    <section class="card" aria-label="Topics">
       <table>
         <thead>
           <tr>
-            ${renderHeader("name", "Name", "")}
+            ${renderHeader("name", "Topic", "")}
             <th class="number wide">Partitions</th>
             <th class="number wide">Records</th>
             ${renderHeader("rate", "Records/s")}
@@ -152,16 +154,17 @@ function LogRow({ log, rates, defaults }: RowProps) {
   const { name, topic, partitionCount = 1 } = log;
   const isMerged = topic === name;
   const view = isMerged ? "topics" : "logs";
-  const note = isMerged
-    ? pluralize(partitionCount, "partition")
-    : topic && `partition of ${topic}`;
-  const noteClass = isMerged ? "phone" : "log-name";
+  const note = isMerged && pluralize(partitionCount, "partition");
+  // A partition is listed separately if a search or a permission excludes its topic.
+  const title = topic === undefined || isMerged
+    ? name
+    : describePartition(toPartition(log));
   const rate = rates.at(-1);
   return html`
     <tr>
       <td
-        class="name"><a href="#${view}/${name}" title=${name}>${name}</a>
-        ${note && html`<small class=${noteClass}> ${note}</small>`}</td>
+        class="name"><a href="#${view}/${name}" title=${title}>${title}</a>
+        ${note && html`<small class="phone"> ${note}</small>`}</td>
       <td class="number wide">${topic === undefined || isMerged
         ? formatCount(partitionCount)
         : "–"}</td>

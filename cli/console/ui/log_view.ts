@@ -1,14 +1,21 @@
-/** The page of one log: its summary, its actions and its records. */
+/** The page of a partition, or of a topic with one partition: its summary, its actions and its records. */
 import { useState } from "preact/hooks";
+import { describePartition } from "../../../core/text/vocabulary.ts";
 import { call } from "./api.ts";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
 import { formatRetention, type RetentionDefaults } from "./summary.ts";
 import { renderTopicLink, renderTopicTabs } from "./links.ts";
 import { Menu } from "./menu.ts";
 import type { LogInfo } from "./messages.ts";
+import { toPartition } from "./partitions.ts";
 import { usePolling } from "./polling.ts";
 import { ProduceDialog } from "./produce_dialog.ts";
-import { countDeadLetters, formatQueueLink, useQueues } from "./queue_list.ts";
+import {
+  countDeadJobs,
+  describeQueuePartition,
+  formatQueueLink,
+  useQueues,
+} from "./queue_list.ts";
 import { Records } from "./records.ts";
 import { RetentionDialog } from "./retention.ts";
 import { renderWithheldNotice } from "./transaction_table.ts";
@@ -47,10 +54,11 @@ export function LogView({ name, defaults }: ViewProps) {
   const withheldCount = log?.stableOffset === undefined
     ? 0
     : Number(log.nextOffset) - Number(log.stableOffset);
+  const title = log === undefined ? "" : formatTitle(log);
   return html`
     <div class="head">
       <div>
-        ${renderTitle("Logs", name)}
+        ${renderTitle("Topics", title)}
         <p class="quiet subtitle">${log === undefined
           ? " "
           : describeLog(log, defaults)}</p>
@@ -59,7 +67,7 @@ export function LogView({ name, defaults }: ViewProps) {
         <button class="main" onClick=${() => setDialogKind("produce")}>
           New record</button>
       `}
-      <${Menu} label="Actions for ${name}" items=${[
+      <${Menu} label="Actions for ${title}" items=${[
         ["Change retention…", () => setDialogKind("retention")],
         ["Trim…", () => setDialogKind("trim")],
         ["Delete…", () => setDialogKind("delete")],
@@ -68,15 +76,22 @@ export function LogView({ name, defaults }: ViewProps) {
     ${renderFailure(failure)}
     ${log !== undefined && renderPartitionNotice(log)}
     ${renderWithheldNotice(withheldCount)}
-    ${name.endsWith(".dead") && html`<${DeadLetterLinks} log=${name} />`}
-    ${log?.topic === undefined &&
+    ${name.endsWith(".dead") && html`<${DeadJobLinks} log=${name} />`}
+    ${log !== undefined && log.topic === undefined &&
       renderTopicTabs({ name, partitionCount: 1 }, "records")}
-    <${Records} key=${name} kind="log" name=${name} />
+    <${Records} key=${name} kind="log" name=${name} title=${title} />
     ${dialogKind !== undefined && log !== undefined && html`
       <${LogDialog} kind=${dialogKind} log=${log} onClose=${() =>
         setDialogKind(undefined)} />
     `}
   `;
+}
+
+/** Returns the name of a topic, or describes the partition if the topic has several. */
+function formatTitle(log: LogInfo): string {
+  return log.topic === undefined
+    ? log.name
+    : describePartition(toPartition(log));
 }
 
 /** Renders a link to the topic, if the log is one of several partitions. */
@@ -90,28 +105,20 @@ function renderPartitionNotice({ topic, partition, partitionCount }: LogInfo) {
   `;
 }
 
-/**
- * Renders links to the work queues that have dead letters (permanently failed
- * jobs) in this log.
- */
-function DeadLetterLinks({ log }: { readonly log: string }) {
+/** Renders links to the queues that keep the records of their dead jobs in this log. */
+function DeadJobLinks({ log }: { readonly log: string }) {
   const { data: queues = [] } = useQueues();
-  return queues.filter((queue) =>
-    queue.deadLog === log && countDeadLetters(queue) > 0
-  )
-    .map((queue) =>
-      html`
-        <p class="notice"><a href=${formatQueueLink(
-          queue,
-          "dead",
-        )}>Retry or discard
-          ${" "}${pluralize(
-            countDeadLetters(queue),
-            "dead letter",
-          )}</a> of queue ${queue
-            .name}.</p>
-      `
-    );
+  return queues
+    .filter((queue) => queue.deadLog === log && countDeadJobs(queue) > 0)
+    .map((queue) => {
+      const text = `Retry or discard ${
+        pluralize(countDeadJobs(queue), "dead job")
+      }`;
+      const link = html`<a href=${formatQueueLink(queue, "dead")}>${text}</a>`;
+      return html`<p class="notice">${link} of ${
+        describeQueuePartition(queue)
+      }.</p>`;
+    });
 }
 
 function describeLog(
@@ -152,10 +159,12 @@ interface DialogProps {
 function LogDialog({ kind, log, onClose }: DialogProps) {
   const [beforeOffset, setBeforeOffset] = useState(log.lowestOffset);
   const { name } = log;
+  const subject = describePartition(toPartition(log));
   if (kind === "produce") {
     return html`
-      <${ProduceDialog} kind="log" name=${name} isCompacted=${log.settings
-        ?.compaction?.enabled === true}
+      <${ProduceDialog} kind="log" name=${name} title=${formatTitle(log)}
+        isCompacted=${log.settings
+          ?.compaction?.enabled === true}
         onClose=${onClose} />
     `;
   }
@@ -164,7 +173,7 @@ function LogDialog({ kind, log, onClose }: DialogProps) {
   }
   const change: Change = kind === "trim"
     ? {
-      title: `Trim the log ${name}`,
+      title: `Trim ${subject}`,
       description:
         "Deletes the oldest records for all consumers. The remaining offsets do not change.",
       confirmLabel: "Trim",
@@ -172,15 +181,15 @@ function LogDialog({ kind, log, onClose }: DialogProps) {
       request: { log: name, beforeOffset: beforeOffset || "0" },
     }
     : {
-      title: `Delete the log ${name}`,
+      title: `Delete ${subject}`,
       description:
-        "Permanently deletes the log with its records, settings and cursors.",
+        "Permanently deletes its records, its settings and the positions of its readers.",
       confirmLabel: "Delete",
       method: "proglog.v1.Logs/Delete",
       request: { name },
     };
   const handleDone = () => {
-    if (kind === "delete") location.hash = "#logs";
+    if (kind === "delete") location.hash = "#topics";
   };
   return html`<${ChangeDialog} ...${change} onClose=${onClose} onDone=${handleDone}>
     ${

@@ -6,31 +6,39 @@ import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { AccessView } from "./access_view.ts";
 import { type Cluster, useCluster } from "./cluster_state.ts";
-import { ClusterView, RestrictedClusterView } from "./cluster_view.ts";
-import { CursorsView } from "./cursors_view.ts";
+import { CursorView } from "./cursor_view.ts";
 import { GroupView } from "./group_view.ts";
 import { GroupsView } from "./groups_view.ts";
 import { summarizeHealth } from "./health.ts";
-import { HistoryView } from "./history_view.ts";
+import { InternalsView } from "./internals_view.ts";
 import { ShortcutsDialog, useShortcuts } from "./shortcuts.ts";
 import { parseRoute, type Route } from "./links.ts";
 import { LogView } from "./log_view.ts";
-import { LogsView } from "./logs_view.ts";
+import { OverviewView } from "./overview_view.ts";
+import { isLeaderClockWrong } from "./problems.ts";
 import { useStuckQueues } from "./queue_list.ts";
 import { QueueView } from "./queue_view.ts";
 import { QueuesView } from "./queues_view.ts";
 import { TopicView } from "./topic_view.ts";
+import { TopicsView } from "./topics_view.ts";
 import { html, isReadOnly } from "./view.ts";
 
 const VIEWS = [
-  ["#cluster", "Cluster"],
-  ["#logs", "Logs & topics"],
-  ["#cursors", "Cursors"],
+  ["#overview", "Overview"],
+  ["#topics", "Topics"],
   ["#groups", "Groups"],
   ["#queues", "Queues"],
-  ["#history", "History"],
   ["#access", "Access"],
+  ["#internals", "Internals"],
 ] as const;
+
+/** The item of the navigation bar for each view that has none of its own. */
+const PARENT_VIEWS: Readonly<Record<string, string>> = {
+  "#cluster": "#overview",
+  "#logs": "#topics",
+  "#cursors": "#groups",
+  "#history": "#internals",
+};
 
 function App() {
   const cluster = useCluster();
@@ -45,8 +53,10 @@ function App() {
     addEventListener("hashchange", handleHashChange);
     return () => removeEventListener("hashchange", handleHashChange);
   }, []);
-  const currentView = route.view === "#topics" ? "#logs" : route.view;
-  const stuckQueues = useStuckQueues(cluster.leader?.nodeName);
+  const currentView = PARENT_VIEWS[route.view] ?? route.view;
+  const idleQueues = useStuckQueues(cluster.leader?.nodeName);
+  // A wrong clock makes new jobs look old.
+  const stuckQueues = isLeaderClockWrong(cluster) ? [] : idleQueues;
   const { kind, text } = summarizeHealth(
     { ...cluster, stuckQueues },
     Date.now(),
@@ -65,24 +75,30 @@ function App() {
       <button class="quiet-button help" aria-label="Keyboard shortcuts"
         onClick=${() => setHelpOpen(true)}>?</button>
     </header>
-    <main>${renderView(route, cluster)}</main>
+    <main>${renderView(route, cluster, stuckQueues)}</main>
     ${isHelpOpen &&
       html`<${ShortcutsDialog} onClose=${() => setHelpOpen(false)} />`}
   `;
 }
 
-function renderView({ view, path }: Route, cluster: Cluster) {
+function renderView(
+  { view, path }: Route,
+  cluster: Cluster,
+  stuckQueues: readonly string[],
+) {
   const defaults = cluster.leader ?? cluster.snapshot?.nodes[0];
   switch (view) {
     case "#logs":
       return path === ""
-        ? html`<${LogsView} defaults=${defaults} />`
+        ? html`<${TopicsView} defaults=${defaults} />`
         : html`<${LogView} key=${path} name=${path} defaults=${defaults} />`;
     case "#cursors":
-      return html`<${CursorsView} key=${path} name=${path} />`;
+      return path === ""
+        ? html`<${GroupsView} />`
+        : html`<${CursorView} key=${path} name=${path} />`;
     case "#topics": {
       const [name, tab] = path.split(":");
-      return path === "" ? html`<${LogsView} defaults=${defaults} />` : html`
+      return path === "" ? html`<${TopicsView} defaults=${defaults} />` : html`
         <${TopicView} key=${name} name=${name} tab=${tab}
           defaults=${defaults} />
       `;
@@ -97,12 +113,11 @@ function renderView({ view, path }: Route, cluster: Cluster) {
         : html`<${QueueView} path=${path} />`;
     case "#access":
       return html`<${AccessView} path=${path} />`;
+    case "#internals":
     case "#history":
-      return html`<${HistoryView} />`;
+      return html`<${InternalsView} cluster=${cluster} view=${view} />`;
     default:
-      return cluster.isDenied
-        ? html`<${RestrictedClusterView} cluster=${cluster} />`
-        : html`<${ClusterView} cluster=${cluster} />`;
+      return html`<${OverviewView} cluster=${cluster} stuckQueues=${stuckQueues} />`;
   }
 }
 

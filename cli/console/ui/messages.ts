@@ -2,6 +2,7 @@
  * The types of the JSON responses that the page receives, derived from the
  * protobuf messages.
  */
+import type { Partition as TopicPartition } from "../../../core/text/vocabulary.ts";
 import type {
   ConsumeResponse,
   Record as LogRecord,
@@ -56,8 +57,10 @@ export type LogMeasures = Json<LogMeasuresMessage>;
 export type RateSample = Json<RateSampleMessage>;
 export type Durations = Json<DurationsMessage>;
 export type LogInfo = Json<LogInfoMessage>;
-export type Cursor = Json<CursorMessage>;
-export type Queue = Json<QueueMessage>;
+/** A cursor in one partition. The page adds the topic and the partition. */
+export type Cursor = Json<CursorMessage> & TopicPartition;
+/** A queue in one partition. The page adds the topic and the partition. */
+export type Queue = Json<QueueMessage> & TopicPartition;
 /** A job. JSON represents its state enum by name. */
 export type Job = Omit<Json<JobInfo>, "state"> & { readonly state: string };
 export type JobChanges = Json<ChangeJobsResponse>;

@@ -18,7 +18,7 @@ interface Props extends RecordSource {
  * Renders a form that appends one record. It stays open for the next record.
  */
 export function ProduceDialog(props: Props) {
-  const { name, isCompacted, onClose } = props;
+  const { name, title = name, isCompacted, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [value, setValue] = useState("");
   const [key, setKey] = useState("");
@@ -49,7 +49,7 @@ export function ProduceDialog(props: Props) {
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="produce-title">
       <form onSubmit=${handleSubmit} onKeyDown=${submitOnCtrlEnter}>
-        <h2 id="produce-title">New record in ${name}</h2>
+        <h2 id="produce-title">New record in ${title}</h2>
         <label class="field">Value
           <textarea rows="7" autofocus spellcheck="false" value=${value}
             disabled=${isTombstone}

@@ -1,41 +1,38 @@
-/**
- * Work queue helpers that several views share: polling, links and problem
- * detection.
- */
-import { call, CallError } from "./api.ts";
+/** Polls the queues, merges their partitions, and returns their names and links. */
+import {
+  describeQueue,
+  formatQueueTitle,
+} from "../../../core/text/vocabulary.ts";
 import {
   findStuckQueues,
   type QueueSample,
 } from "../../shared/stuck_queues.ts";
-import { stripPartition } from "./links.ts";
+import { call, CallError } from "./api.ts";
+import { compareNames, formatCount } from "./format.ts";
 import type { Queue } from "./messages.ts";
+import { type PartitionResolver, useResolver } from "./partitions.ts";
 import { type PollState, usePolling } from "./polling.ts";
-import { html, renderInlineCode } from "./view.ts";
-import { formatCount, formatDuration, pluralize } from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
 const STUCK_POLL_INTERVAL_MS = 15_000;
-/**
- * Maximum time that a job may be overdue before it is reported as a problem.
- * The Prometheus alert ProglogQueueBehind uses the same threshold.
- */
-const JOB_AGE_MAX_MS = 15 * 60_000;
 
 /** The tabs of a queue's page. */
 export type Tab = "open" | "running" | "delayed" | "failed" | "dead" | "done";
 
 /**
- * Returns all queues, the most urgent first. A new value of `reloadKey`
+ * Polls all queues, ordered by topic. A new value of `reloadKey`
  * triggers an immediate poll.
  */
 export function useQueues(reloadKey?: unknown): PollState<readonly Queue[]> {
-  return usePolling(listQueues, POLL_INTERVAL_MS, [reloadKey]);
+  const resolver = useResolver();
+  return usePolling(() => listQueues(resolver), POLL_INTERVAL_MS, [reloadKey]);
 }
 
 /** Returns a description of each stuck queue. It polls only while there is a leader. */
 export function useStuckQueues(leader: string | undefined): readonly string[] {
+  const resolver = useResolver();
   const list = async (): Promise<QueueSample[]> =>
-    leader === undefined ? [] : (await listQueues()).map(toSample);
+    leader === undefined ? [] : (await listQueues(resolver)).map(toSample);
   const load = async (): Promise<string[]> =>
     findStuckQueues(await list(), list);
   const { data = [], failure } = usePolling(load, STUCK_POLL_INTERVAL_MS, [
@@ -54,12 +51,18 @@ function toSample(queue: Queue): QueueSample {
   return { ...queue, queue: name, oldest };
 }
 
-async function listQueues(): Promise<Queue[]> {
+/** Fetches the queues of all partitions, ordered by topic, name and partition. */
+export async function listQueues(
+  resolver: PartitionResolver,
+): Promise<Queue[]> {
   try {
     const { queues } = await call<{ queues: Queue[] }>(
       "proglog.v1.Queues/ListQueues",
     );
-    return queues.sort(compareByUrgency);
+    return (await resolver.addPartitions(queues)).sort((a, b) =>
+      compareNames(identifyQueue(a), identifyQueue(b)) ||
+      a.partition - b.partition
+    );
   } catch (error) {
     if (isUnsupportedCallError(error)) return [];
     throw error;
@@ -70,16 +73,6 @@ async function listQueues(): Promise<Queue[]> {
 export function isUnsupportedCallError(error: unknown): boolean {
   return error instanceof CallError &&
     ["not_found", "unimplemented"].includes(error.code);
-}
-
-/**
- * Orders queues with problems first, then by log and name, so that rows do not
- * move when counts change.
- */
-function compareByUrgency(a: Queue, b: Queue): number {
-  const hasProblem = (queue: Queue) => Number(findProblems(queue).length > 0);
-  return hasProblem(b) - hasProblem(a) ||
-    (`${a.log} ${a.name}` < `${b.log} ${b.name}` ? -1 : 1);
 }
 
 /**
@@ -99,10 +92,10 @@ export function formatJobLink(queue: Queue, id: string): string {
 }
 
 /**
- * Returns the number of dead letters (permanently failed jobs) that have been
- * neither retried nor discarded. An older server reports only the total.
+ * Returns the number of dead jobs that have been neither retried nor discarded. An
+ * older node reports only the total.
  */
-export function countDeadLetters({ deadLetters, dead }: Queue): number {
+export function countDeadJobs({ deadLetters, dead }: Queue): number {
   return Number(deadLetters ?? dead);
 }
 
@@ -112,30 +105,50 @@ export function countDeadLetters({ deadLetters, dead }: Queue): number {
  */
 export function formatJobCount(queue: Queue, tab: Tab): string {
   if (tab === "done") return "Recent";
-  const count = tab === "dead" ? countDeadLetters(queue) : Number(queue[tab]);
+  const count = countJobs(queue, tab);
   const isPartial = tab === "delayed" && !queue.isDelayedExact &&
     Number(queue.open) > count;
   return `${formatCount(count)}${isPartial ? "+" : ""}`;
 }
 
-/** A row of the table of queues: one queue, or the totals of several. */
-export interface QueueRow {
-  /** The totals. The other fields are those of the queue with the oldest job. */
-  readonly queue: Queue;
-  readonly logCount: number;
-  /** The number of its queues that are paused. */
-  readonly pausedCount: number;
+/** Returns the number of jobs in a tab. That of finished jobs is unknown, and counts as 0. */
+export function countJobs(queue: Queue, tab: Tab): number {
+  if (tab === "done") return 0;
+  return tab === "dead" ? countDeadJobs(queue) : Number(queue[tab]);
 }
 
-/**
- * Merges the queues that have the same name in the logs "T", "T/1" and so on, as
- * the workers of a topic create them. Each row takes the place of its first queue.
- */
+/** Returns the title of a queue, which starts with its topic. */
+export function formatTitle({ topic, name }: Queue): string {
+  return formatQueueTitle(topic, name);
+}
+
+/** Describes a queue with all its partitions, such as "queue mail". */
+export function describeWholeQueue({ topic, name }: Queue): string {
+  return describeQueue({ topic, partition: 0 }, name);
+}
+
+/** Describes one partition of a queue, or the queue if it has no other. */
+export function describeQueuePartition(queue: Queue): string {
+  const { partition, partitionCount = 1 } = queue;
+  const whole = describeWholeQueue(queue);
+  return partitionCount > 1 ? `partition ${partition} of ${whole}` : whole;
+}
+
+/** Returns a value that all partitions of a queue share. */
+export function identifyQueue({ topic, name }: Queue): string {
+  return `${topic} ${name}`;
+}
+
+/** A row of the table of queues: a queue with all its partitions. */
+export interface QueueRow {
+  /** The totals. The other fields are those of the partition with the oldest job. */
+  readonly queue: Queue;
+  readonly partitions: readonly Queue[];
+}
+
+/** Merges the partitions of each queue. Each row takes the place of its first partition. */
 export function mergeQueues(queues: readonly Queue[]): QueueRow[] {
-  const sets = Map.groupBy(
-    queues,
-    ({ name, log }) => `${name} ${stripPartition(log)}`,
-  );
+  const sets = Map.groupBy(queues, identifyQueue);
   return Array.from(sets.values(), (set) => {
     const sum = (getCount: (queue: Queue) => number) =>
       set.reduce((total, queue) => total + getCount(queue), 0);
@@ -148,119 +161,8 @@ export function mergeQueues(queues: readonly Queue[]): QueueRow[] {
       delayed: sum(({ delayed }) => delayed),
       isDelayedExact: set.every(({ isDelayedExact }) => isDelayedExact),
       failed: sum(({ failed }) => failed),
-      deadLetters: `${sum(countDeadLetters)}`,
+      deadLetters: `${sum(countDeadJobs)}`,
     };
-    return {
-      queue,
-      logCount: set.length,
-      pausedCount: set.filter(({ isPaused }) => isPaused).length,
-    };
+    return { queue, partitions: set };
   });
-}
-
-/**
- * Returns a predicate that reports whether a cursor belongs to one of the given
- * queues.
- */
-export function createQueueCursorMatcher(queues: readonly Queue[] = []) {
-  const names = new Set(queues.map(({ log, name }) => `${log} ${name}`));
-  return ({ log, name }: Pick<Queue, "log" | "name">): boolean =>
-    names.has(`${log} ${name}`);
-}
-
-/** A problem with a queue that needs an operator's attention. */
-export interface Problem {
-  readonly kind:
-    | "dead_letters"
-    | "unwritten_letters"
-    | "old_job"
-    | "stalled"
-    | "at_limit"
-    | "holds_retention"
-    | "deleted_jobs";
-  /**
-   * The text displayed after the queue's name, such as "has 2 dead letters".
-   */
-  readonly text: string;
-  readonly remedy: string;
-  /** The tab, or the offset of the job, to which the notice links. */
-  readonly target: Tab | number;
-}
-
-/** Returns the current problems of a queue. */
-export function findProblems(queue: Queue): Problem[] {
-  const { workers, oldestOffset, isPaused } = queue;
-  const deadLetterCount = countDeadLetters(queue);
-  const deletedCount = Number(queue.deleted);
-  const heldMs = Number(queue.retentionHeldMs);
-  const ageMs = Number(queue.oldestMs);
-  // A rate limit delays jobs by design, but hung jobs may fill a limit on running jobs.
-  const isRateLimited = queue.isThrottled && !queue.limits?.runningMax;
-  const isStalled = !isPaused && Boolean(queue.stallReason);
-  const problems: (Problem | false)[] = [
-    isStalled && {
-      kind: "stalled",
-      text: "cannot end any job",
-      remedy: `${queue.stallReason}. Free disk space; the jobs then continue.`,
-      target: "open",
-    },
-    queue.unwrittenLetters > 0 && {
-      kind: "unwritten_letters",
-      text: `cannot write ${pluralize(queue.unwrittenLetters, "dead letter")}`,
-      remedy: `${queue.letterError}.`,
-      target: "open",
-    },
-    !isPaused && queue.isAtLimit && {
-      kind: "at_limit",
-      text: "is at its limit of delayed, failed and blocked jobs",
-      remedy:
-        "Later jobs wait. Start a worker, and raise the feature level to 15 so that waiting jobs move to disk.",
-      target: "open",
-    },
-    !isPaused && !isStalled && !isRateLimited && ageMs > JOB_AGE_MAX_MS && {
-      kind: "old_job",
-      text: `has an open job that was first due ${formatDuration(ageMs)} ago`,
-      remedy: workers === 0
-        ? "No worker is connected. Start one."
-        : "Inspect the job, or add workers if there is a backlog.",
-      target: Number(oldestOffset),
-    },
-    (isPaused || workers === 0) && heldMs > 0 && {
-      kind: "holds_retention",
-      text: `${
-        isPaused ? "is paused" : "has no workers"
-      } and holds back retention by ${formatDuration(heldMs)}`,
-      remedy: isPaused
-        ? "Resume the queue, or raise the age limit."
-        : "Start a worker, or delete the queue.",
-      target: "open",
-    },
-    deadLetterCount > 0 && {
-      kind: "dead_letters",
-      text: `has ${pluralize(deadLetterCount, "dead letter")}`,
-      remedy: "Read the reasons, then retry or discard the jobs.",
-      target: "dead",
-    },
-    deletedCount > 0 && {
-      kind: "deleted_jobs",
-      text: `lost ${
-        pluralize(deletedCount, "open job")
-      } to a trim or retention`,
-      remedy: "Produce them again, and check the retention of the log.",
-      target: "open",
-    },
-  ];
-  return problems.filter((problem) => problem !== false);
-}
-
-/** Renders a problem as a notice that links to its details. */
-export function renderProblemNotice(queue: Queue, problem: Problem) {
-  const { text, remedy, target } = problem;
-  return html`
-    <div class="notice warn">
-      <p>Queue <strong>${queue.name}</strong> of ${queue.log}${" "}
-        <a href=${formatQueueLink(queue, target)}>${text}</a></p>
-      <p class="quiet">${renderInlineCode(remedy)}</p>
-    </div>
-  `;
 }

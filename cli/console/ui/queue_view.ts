@@ -5,22 +5,41 @@ import { ChangeDialog } from "./change_dialog.ts";
 import { findJob, getJob, isTab, type JobPage, listJobs } from "./job_api.ts";
 import { type ActionResult, JobDialog, type JobRequest } from "./job_dialog.ts";
 import { JobList } from "./job_list.ts";
+import { renderTopicLink } from "./links.ts";
 import { Menu } from "./menu.ts";
 import type { Queue } from "./messages.ts";
 import { usePolling } from "./polling.ts";
 import {
-  countDeadLetters,
+  countDeadJobs,
+  describeQueuePartition,
+  describeWholeQueue,
   formatJobCount,
   formatJobLink,
   formatQueueLink,
+  formatTitle,
+  identifyQueue,
+  mergeQueues,
   type Tab,
   useQueues,
 } from "./queue_list.ts";
-import { QueueNotices, renderOldestDueJob } from "./queues_view.ts";
+import { QueueNotices } from "./queue_problems.ts";
+import { needsNotice, renderOldestDueJob } from "./queues_view.ts";
 import { ResetDialog } from "./reset_dialog.ts";
 import { ScheduleTable } from "./schedule_table.ts";
-import { html, isReadOnly, renderFailure, renderTitle } from "./view.ts";
-import { formatCount, formatDuration, pluralize } from "./format.ts";
+import {
+  getInputValue,
+  html,
+  isReadOnly,
+  renderFailure,
+  renderTitle,
+} from "./view.ts";
+import {
+  capitalize,
+  errorMessage,
+  formatCount,
+  formatDuration,
+  pluralize,
+} from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
 
@@ -47,18 +66,21 @@ export function QueueView({ path }: { readonly path: string }) {
     setRequest(undefined);
     if (result !== undefined) setResult({ ...result, path });
   };
+  const partitions =
+    queues?.filter((other) =>
+      queue !== undefined && identifyQueue(other) === identifyQueue(queue)
+    ) ?? [];
   const handlePause = async (queue: Queue) =>
-    setResult({ ...await togglePause(queue), path });
+    setResult({ ...await togglePause(queue, partitions), path });
+  const title = queue === undefined ? "" : formatTitle(queue);
   return html`
     <div class="head">
       <div>
-        ${renderTitle("Queues", name)}
-        <p class="quiet subtitle">${queue === undefined
-          ? " "
-          : describeQueue(queue)}</p>
+        ${renderTitle("Queues", title)}
+        <p class="quiet subtitle">${queue ? renderSummary(queue) : " "}</p>
       </div>
       ${queue !== undefined && html`
-        <${Menu} label="Actions for ${name}" items=${[
+        <${Menu} label="Actions for ${title}" items=${[
           [queue.isPaused ? "Resume" : "Pause", () => handlePause(queue)],
           ["Reset…", () => setDialogKind("reset")],
           ["Delete…", () => setDialogKind("delete")],
@@ -67,11 +89,13 @@ export function QueueView({ path }: { readonly path: string }) {
     </div>
     ${renderFailure(failure)}
     ${queues !== undefined && queue === undefined &&
-      html`<p class="card empty">There is no queue ${name} on log ${log}.</p>`}
+      html`<p class="card empty">This queue does not exist, or you may not see it.</p>`}
     ${queue !== undefined && html`
       ${queue.isPaused && renderPauseNotice()}
-      <${QueueNotices} queues=${[queue]} excludedKinds=${["dead_letters"]} />
-      <${ScheduleTable} key=${log} queue=${queue} />
+      <${QueueNotices} queues=${partitions} isShown=${needsNotice} />
+      <${ScheduleTable} key=${queue.topic} topic=${queue
+        .topic} queue=${queue} />
+      ${renderPartitionChoice(queue, partitions, tab ?? "open")}
       <${Toolbar} queue=${queue} tab=${tab} onRequest=${setRequest} />
       ${result?.path === path &&
         html`<p class=${result.kind} role="status">${result.text}</p>`}
@@ -87,20 +111,51 @@ export function QueueView({ path }: { readonly path: string }) {
   `;
 }
 
-/** Pauses an active queue, or resumes a paused one. */
+/** Pauses all partitions of an active queue, or resumes those of a paused one. */
 async function togglePause(
-  { log, name, isPaused }: Queue,
+  queue: Queue,
+  partitions: readonly Queue[],
 ): Promise<ActionResult> {
-  const method = isPaused ? "ResumeQueue" : "PauseQueue";
+  const method = queue.isPaused ? "ResumeQueue" : "PauseQueue";
   try {
-    await call(`proglog.v1.Queues/${method}`, { log, queue: name });
-    return {
-      kind: "good",
-      text: `${isPaused ? "Resumed" : "Paused"} the queue of log ${log}.`,
-    };
+    for (const { log, name } of partitions) {
+      await call(`proglog.v1.Queues/${method}`, { log, queue: name });
+    }
+    const verb = queue.isPaused ? "Resumed" : "Paused";
+    return { kind: "good", text: `${verb} ${describeWholeQueue(queue)}.` };
   } catch (error) {
-    return { kind: "bad", text: (error as Error).message };
+    return { kind: "bad", text: errorMessage(error) };
   }
+}
+
+/** Renders the choice of the partition whose jobs are shown, if the queue has several. */
+function renderPartitionChoice(
+  queue: Queue,
+  partitions: readonly Queue[],
+  tab: Tab,
+) {
+  if (partitions.length < 2) return undefined;
+  const formatCounts = (queue: Queue) =>
+    `${formatJobCount(queue, "open")} open, ${
+      formatJobCount(queue, "dead")
+    } dead`;
+  const options = partitions.map((item) =>
+    html`<option value=${item.log}>${item.partition} (${
+      formatCounts(item)
+    })</option>`
+  );
+  const handleChange = (event: Event) => {
+    const log = getInputValue(event);
+    location.hash = formatQueueLink({ ...queue, log }, tab);
+  };
+  const total = formatCounts(mergeQueues(partitions)[0]!.queue);
+  return html`
+    <p class="bar">
+      <label>Partition <select value=${queue.log}
+        onChange=${handleChange}>${options}</select></label>
+      <span class="quiet">All ${partitions.length} partitions: ${total}</span>
+    </p>
+  `;
 }
 
 function renderPauseNotice() {
@@ -111,8 +166,8 @@ function renderPauseNotice() {
   `;
 }
 
-function describeQueue(queue: Queue) {
-  const { log, workers, attemptsMax, retryMs, byKey } = queue;
+function renderSummary(queue: Queue) {
+  const { topic, workers, attemptsMax, retryMs, byKey } = queue;
   const { rateMax, rateWindowMs, runningMax, resultTtlMs } = queue.limits ?? {};
   const oldestJob = renderOldestDueJob(queue);
   const settings = [
@@ -129,22 +184,24 @@ function describeQueue(queue: Queue) {
     `results kept for ${formatDuration(Number(resultTtlMs))}`,
     queue.isThrottled && "throttled now",
   ].filter(Boolean).join(", ");
-  return html`Log <a href="#logs/${log}">${log}</a>; ${settings}${
+  return html`Topic ${renderTopicLink(topic)}; ${settings}${
     oldestJob && html`. Oldest due job: ${oldestJob}`
   }`;
 }
 
 function renderQueueDialog(
   kind: "reset" | "delete",
-  { log, name, oldestOffset = "0" }: Queue,
+  queue: Queue,
   onClose: () => void,
 ) {
+  const { log, name, oldestOffset = "0" } = queue;
+  const title = `${capitalize(kind)} ${describeQueuePartition(queue)}`;
   const cursor = { log, name, nextOffset: oldestOffset };
   return kind === "reset"
-    ? html`<${ResetDialog} cursor=${cursor} onClose=${onClose} />`
+    ? html`<${ResetDialog} title=${title} cursor=${cursor} onClose=${onClose} />`
     : html`
-      <${ChangeDialog} title="Delete the queue ${name}" confirmLabel="Delete"
-        description="Its settings and progress are deleted. The log and its dead letters stay."
+      <${ChangeDialog} title=${title} confirmLabel="Delete"
+        description="Its settings and progress are deleted. The topic's records stay."
         method="proglog.v1.Consumers/DeleteCursor" request=${{ log, name }}
         onClose=${onClose} onDone=${() => location.hash = "#queues"} />
     `;
@@ -163,7 +220,7 @@ function Toolbar({ queue, tab, onRequest }: Props) {
     ["running", "Running", queue.running],
     ["delayed", "Delayed", queue.delayed],
     ["failed", "Failed", queue.failed],
-    ["dead", "Dead", countDeadLetters(queue)],
+    ["dead", "Dead", countDeadJobs(queue)],
     ["done", "Results", 0],
   ];
   const hasJobs = tabs.some(([id, , jobCount]) => id === tab && jobCount > 0);

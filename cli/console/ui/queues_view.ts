@@ -1,81 +1,78 @@
-/** The Queues page. Its table and notices are also used on the Cluster page. */
+/** The Queues page. Other pages use its table too. */
 import { useState } from "preact/hooks";
-import { stripPartition } from "./links.ts";
+import {
+  parseCursorName,
+  QUEUE_NAME_DEFAULT,
+} from "../../../core/text/vocabulary.ts";
+import {
+  describeEmptyListing,
+  type MissingPermissions,
+  renderFilterNotice,
+  useMissingPermissions,
+} from "./filtered_listing.ts";
+import {
+  containsText,
+  formatCount,
+  formatDuration,
+  pluralize,
+} from "./format.ts";
 import type { Queue } from "./messages.ts";
 import {
-  findProblems,
+  countJobs,
   formatJobCount,
   formatQueueLink,
+  formatTitle,
+  identifyQueue,
   mergeQueues,
   type QueueRow,
-  renderProblemNotice,
   type Tab,
   useQueues,
 } from "./queue_list.ts";
+import { findProblems, type Problem, QueueNotices } from "./queue_problems.ts";
 import { type Column, renderTable } from "./table.ts";
-import { getInputValue, html, renderFailure, renderTitle } from "./view.ts";
-import { formatCount, formatDuration, pluralize } from "./format.ts";
+import { getInputValue, html, renderPollStatus } from "./view.ts";
 
-const NOTICES_MAX = 3;
-
-/**
- * Renders the Queues page. If `name` is not empty, it lists each queue with that
- * name separately.
- */
+/** Renders the Queues page. If `name` is not empty, it searches for that queue. */
 export function QueuesView({ name }: { readonly name: string }) {
-  const [filter, setFilter] = useState("");
-  const { data: queues, failure } = useQueues();
-  const matching =
-    queues?.filter((queue) =>
-      (name === "" || queue.name === name) &&
-      `${queue.name} ${queue.log}`.includes(filter)
-    ) ?? [];
-  const rows = name === ""
-    ? mergeQueues(matching)
-    : matching.flatMap((queue) => mergeQueues([queue]));
+  const [search, setSearch] = useState(
+    name === QUEUE_NAME_DEFAULT ? "" : parseCursorName(name) ?? name,
+  );
+  const state = useQueues();
+  const missing = useMissingPermissions(["queue"]);
+  const matching = state.data?.filter((queue) =>
+    containsText(formatTitle(queue), search)
+  );
   return html`
     <div class="head">
-      ${renderTitle("Queues", name)}
-      <input type="search" placeholder="Queue or log…" value=${filter} data-find
-        aria-label="Queue or log"
-        onInput=${(event: Event) => setFilter(getInputValue(event))} />
+      <h2>Queues</h2>
+      <input type="search" placeholder="Name…" value=${search} data-find
+        aria-label="Search queues"
+        onInput=${(event: Event) => setSearch(getInputValue(event))} />
     </div>
-    ${renderFailure(failure)}
-    <${QueueNotices} queues=${matching} excludedKinds=${["dead_letters"]} />
-    ${queues?.length === 0 ? EMPTY_STATE : html`<${QueueTable} rows=${rows} />`}
+    ${renderPollStatus(state)}
+    ${renderFilterNotice(missing)}
+    <${QueueNotices} queues=${matching ?? []} isShown=${needsNotice} />
+    ${matching?.length === 0
+      ? renderEmptyState(search, missing)
+      : matching && html`<${QueueTable} rows=${mergeQueues(matching)} />`}
   `;
 }
 
-const EMPTY_STATE = html`<div class="card empty">
-  <p>There are no work queues yet.</p>
-  <p class="quiet">The first worker creates one:${" "}
-    <code>proglog work LOG --exec COMMAND</code></p>
-</div>`;
-
-interface Props {
-  readonly queues: readonly Queue[];
+/** Reports whether a problem needs a notice on a page that counts the dead jobs. */
+export function needsNotice({ kind }: Problem): boolean {
+  return kind !== "dead_jobs";
 }
 
-/**
- * Renders up to `NOTICES_MAX` problems of the queues, omitting those of
- * `excludedKinds`.
- */
-export function QueueNotices(
-  { queues, excludedKinds }: Props & {
-    readonly excludedKinds: readonly string[];
-  },
-) {
-  const notices = queues.flatMap((queue) =>
-    findProblems(queue).filter(({ kind }) => !excludedKinds.includes(kind))
-      .map((problem) => renderProblemNotice(queue, problem))
-  );
-  const hiddenCount = notices.length - NOTICES_MAX;
+function renderEmptyState(search: string, missing: MissingPermissions) {
+  if (search !== "") {
+    return html`<p class="card empty">No queue matches “${search}”.</p>`;
+  }
   return html`
-    ${notices.slice(0, NOTICES_MAX)}
-    ${hiddenCount > 0 &&
-      html`<p class="after"><code>proglog doctor</code> lists ${
-        pluralize(hiddenCount, "more problem")
-      }.</p>`}
+    <div class="card empty">
+      <p>${describeEmptyListing("queues", missing)}</p>
+      <p class="quiet">The first worker creates one:${" "}
+        <code>proglog work TOPIC --exec COMMAND</code></p>
+    </div>
   `;
 }
 
@@ -85,14 +82,16 @@ interface TableProps {
   readonly initialRows?: number;
 }
 
-/** Renders a table of queues with their job counts. */
+/** Renders a table of queues with their job counts. Queues with problems come first. */
 export function QueueTable({ rows, initialRows }: TableProps) {
+  const hasProblem = ({ partitions }: QueueRow) =>
+    Number(partitions.some((queue) => findProblems(queue).length > 0));
   const table = renderTable({
-    label: "Work queues",
+    label: "Queues",
     noun: "queue",
     columns: COLUMNS,
-    items: rows,
-    getKey: ({ queue: { log, name } }) => `${log} ${name}`,
+    items: rows.toSorted((a, b) => hasProblem(b) - hasProblem(a)),
+    getKey: ({ queue }) => identifyQueue(queue),
     initialRows,
   });
   return html`<div class="queues">${table}</div>`;
@@ -100,7 +99,6 @@ export function QueueTable({ rows, initialRows }: TableProps) {
 
 const COLUMNS: readonly Column<QueueRow>[] = [
   ["Queue", "name", renderName],
-  ["Log", "wide name", renderLog],
   [
     "Workers",
     "number wide",
@@ -119,34 +117,31 @@ const COLUMNS: readonly Column<QueueRow>[] = [
   ],
 ];
 
-/** Returns the link to a row's queue, or to the list of its queues if it has several. */
-function formatRowLink({ queue, logCount }: QueueRow, tab?: Tab): string {
-  return logCount > 1 ? `#queues/:${queue.name}` : formatQueueLink(queue, tab);
+/** Returns the link to the first partition that has jobs in a tab. */
+function formatRowLink({ partitions }: QueueRow, tab: Tab): string {
+  const queue = partitions.find((queue) => countJobs(queue, tab) > 0);
+  return formatQueueLink(queue ?? partitions[0]!, tab);
 }
 
 function renderName(row: QueueRow) {
-  const { name, workers } = row.queue;
+  const { workers } = row.queue;
   const text = workers === 0 ? "no workers" : pluralize(workers, "worker");
+  const title = formatTitle(row.queue);
+  const link = formatRowLink(row, "open");
   return html`
-    <a href=${formatRowLink(row)}><strong>${name}</strong></a>
+    <a href=${link} title=${title}><strong>${title}</strong></a>
     ${renderState(row)}
-    <small class="phone">${renderLog(row)}</small>
     <small class="phone">${renderWorkers(row.queue, text)}</small>
   `;
 }
 
-function renderState({ queue, pausedCount, logCount }: QueueRow) {
+function renderState({ queue, partitions }: QueueRow) {
+  const pausedCount = partitions.filter(({ isPaused }) => isPaused).length;
   if (pausedCount === 0) return queue.isThrottled && " (throttled)";
-  const text = pausedCount < logCount
-    ? `${pausedCount} of ${logCount} paused`
+  const text = pausedCount < partitions.length
+    ? `${pausedCount} of ${partitions.length} partitions paused`
     : "paused";
   return html`<span class="warn">${` (${text})`}</span>`;
-}
-
-function renderLog({ queue: { log }, logCount }: QueueRow) {
-  return logCount > 1
-    ? `${stripPartition(log)} (${pluralize(logCount, "log")})`
-    : html`<a href="#logs/${log}">${log}</a>`;
 }
 
 function renderWorkers(

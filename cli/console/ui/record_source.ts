@@ -23,6 +23,8 @@ const FETCH_PAUSE_MS = 200;
 /** A log or a topic. */
 export interface RecordSource {
   readonly kind: "log" | "topic";
+  /** The name to display, if it differs from `name`, as it does for a partition. */
+  readonly title?: string | undefined;
   readonly name: string;
 }
 

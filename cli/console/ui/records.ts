@@ -209,7 +209,7 @@ function describeProgress(
 
 function renderEmptyState(
   { scannedCount, filterFailure, state }: ReadProgress,
-  { kind, name }: RecordSource,
+  { name, title = name }: RecordSource,
 ) {
   if (state.kind === "failed") {
     return html`<p class="bad">${state.message}</p>`;
@@ -217,8 +217,8 @@ function renderEmptyState(
   if (filterFailure !== undefined) {
     return html`<p>The filter failed, so matching records may be missing.</p>`;
   }
-  // The log of a partition, such as "orders/1", is not a topic of its own.
-  const topic = kind === "log" && /\/\d+$/.test(name) ? "NAME" : name;
+  // Only a partition has a title that differs from its name.
+  const topic = title === name ? name : "NAME";
   return scannedCount > 0
     ? html`
       <p>No record matches.</p>

@@ -36,7 +36,7 @@ export interface Report {
   readonly findings: readonly Finding[];
 }
 
-/** Returns the latest report. */
-export function useReport(): PollState<Report> {
-  return usePolling(fetchReport<Report>, POLL_INTERVAL_MS);
+/** Returns the latest report. A new value of `reloadKey` triggers an immediate poll. */
+export function useReport(reloadKey?: unknown): PollState<Report> {
+  return usePolling(fetchReport<Report>, POLL_INTERVAL_MS, [reloadKey]);
 }

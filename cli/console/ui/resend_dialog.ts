@@ -38,11 +38,12 @@ export function ResendDialog({ source, row, onClose }: Props): ComponentChild {
   const handleInput = (event: Event) => setPartition(getInputValue(event));
   const effect = row.isTombstone ? "deletes" : "replaces";
   const warning =
-    `If the ${source.kind} is compacted, the copy ${effect} the current value of its key.`;
+    `If the topic is compacted, the copy ${effect} the current value of its key.`;
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="resend-title">
       <form onSubmit=${handleSubmit}>
-        <h2 id="resend-title">Resend offset ${row.offset} to ${source.name}</h2>
+        <h2 id="resend-title">Resend offset ${row.offset} to ${source.title ??
+          source.name}</h2>
         <p>Appends a copy with the same key, value, headers and timestamp.</p>
         ${row.hasKey && html`<p class="quiet">${warning}</p>`}
         ${source.kind === "topic" && html`

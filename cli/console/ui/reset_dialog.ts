@@ -8,6 +8,7 @@ import { getInputValue, html } from "./view.ts";
 import { capitalize, formatTimeForInput, pluralize } from "./format.ts";
 
 interface Props {
+  readonly title: string;
   readonly cursor: Pick<Cursor, "log" | "name" | "nextOffset">;
   readonly onClose: () => void;
 }
@@ -16,11 +17,11 @@ interface Props {
  * Renders the dialog for a cursor, with a preview of the records that would be
  * skipped or read again.
  */
-export function ResetDialog({ cursor, onClose }: Props) {
+export function ResetDialog({ title, cursor, onClose }: Props) {
   const { log, name } = cursor;
   const { method, position, fields } = usePositionForm(cursor.nextOffset);
   return html`
-    <${ChangeDialog} title="Reset the cursor ${name}" confirmLabel="Reset"
+    <${ChangeDialog} title=${title} confirmLabel="Reset"
       description="Its consumer continues from the new position."
       method="proglog.v1.Consumers/${method}"
       request=${position && { log, name, ...position }} onClose=${onClose}>
@@ -49,7 +50,7 @@ export function ResetGroupDialog({ group, onClose }: GroupProps) {
     html`<option>${topic}</option>`
   );
   return html`
-    <${ChangeDialog} title="Reset the group ${name}" confirmLabel="Reset"
+    <${ChangeDialog} title="Reset group ${name}" confirmLabel="Reset"
       description="Moves its offset in each selected partition. The group must have no members."
       method="proglog.v1.Groups/${method}" renderResult=${renderGroupReset}
       request=${position && { name, ...scope, ...position }} onClose=${onClose}>

@@ -1,5 +1,6 @@
 /** The form fields and the dialog for the retention limits of a log. */
 import { useState } from "preact/hooks";
+import { describePartition } from "../../../core/text/vocabulary.ts";
 import {
   type Parsed,
   parseDurationMs,
@@ -7,6 +8,7 @@ import {
 } from "../../text/units.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import type { LogInfo } from "./messages.ts";
+import { toPartition } from "./partitions.ts";
 import { getInputValue, html } from "./view.ts";
 
 /** The units in which a size is shown, with their number of bytes. */
@@ -19,9 +21,6 @@ export interface RetentionText {
   readonly size: string;
   readonly age: string;
 }
-
-/** Empty fields, which select the servers' default limits. */
-export const EMPTY_RETENTION: RetentionText = { size: "", age: "" };
 
 /**
  * Converts the form input to the retention fields of a Logs.Alter request, in
@@ -96,8 +95,10 @@ export function RetentionDialog({ log, onClose }: Props) {
   const retention = parseRetention(text);
   const request = retention && { name: log.name, ...retention };
   return html`
-    <${ChangeDialog} title="Retention of ${log.name}" confirmLabel="Change"
-      description="Records beyond a limit, such as 10GB or 7d, are deleted. Enter none for no limit, or leave a field empty for the agents' default."
+    <${ChangeDialog} title="Retention of ${describePartition(
+      toPartition(log),
+    )}" confirmLabel="Change"
+      description="Records beyond a limit, such as 10GB or 7d, are deleted. Enter none for no limit, or leave a field empty for the cluster's default."
       method="proglog.v1.Logs/Alter" request=${request} onClose=${onClose}>
       <${RetentionFields} text=${text} onChange=${setText} />
       </${ChangeDialog}>

@@ -1,76 +1,92 @@
-/** The schedules that add jobs to the topic of a queue. */
+/** The table of the schedules that add jobs to a topic. */
 import { useState } from "preact/hooks";
-import { errorMessage, formatDuration, formatTime } from "./format.ts";
-import { listSchedules, runSchedule } from "./job_api.ts";
+import { listSchedules } from "./job_api.ts";
 import type { ActionResult } from "./job_dialog.ts";
+import { Menu } from "./menu.ts";
 import type { Queue, Schedule } from "./messages.ts";
 import { usePolling } from "./polling.ts";
 import { formatJobLink } from "./queue_list.ts";
-import { renderHiddenHeading, renderTable } from "./table.ts";
-import { html, isReadOnly, renderFailure } from "./view.ts";
+import {
+  formatRule,
+  formatRun,
+  ScheduleDialog,
+  type ScheduleRequest,
+} from "./schedule_dialog.ts";
+import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
+import { html, renderFailure } from "./view.ts";
 
 const POLL_INTERVAL_MS = 5_000;
 
+interface Props {
+  readonly topic: string;
+  /** The queue in which the last job of a schedule can be opened. */
+  readonly queue?: Queue;
+}
+
 /** Renders each schedule with its last and next run, or nothing if there is none. */
-export function ScheduleTable({ queue }: { readonly queue: Queue }) {
+export function ScheduleTable({ topic, queue }: Props) {
+  const [request, setRequest] = useState<ScheduleRequest>();
   const [result, setResult] = useState<ActionResult>();
-  const [isBusy, setBusy] = useState(false);
   const { data = [], failure } = usePolling(
-    () => listSchedules(queue),
+    () => listSchedules(topic),
     POLL_INTERVAL_MS,
     [result],
   );
-  const handleRun = async (id: string) => {
-    setBusy(true);
-    try {
-      const jobId = await runSchedule(queue, id);
-      setResult({ kind: "good", text: `Added job ${jobId}.` });
-    } catch (error) {
-      setResult({ kind: "bad", text: errorMessage(error) });
-    }
-    setBusy(false);
+  const handleClose = (result: ActionResult | undefined) => {
+    setRequest(undefined);
+    if (result !== undefined) setResult(result);
   };
-  const renderRunButton = ({ id }: Schedule) =>
-    !isReadOnly() && html`
-      <button aria-label="Run now: ${id}" disabled=${isBusy}
-        onClick=${() => handleRun(id)}>Run now</button>
-    `;
-  const renderLastRun = ({ lastMs, lastJobId }: Schedule) =>
-    lastJobId === ""
-      ? "never"
-      : html`<a href=${formatJobLink(queue, lastJobId)}>${
-        formatRun(lastMs)
-      }</a>`;
   const table = data.length > 0 && renderTable({
     label: "Schedules",
     noun: "schedule",
-    columns: [
-      ["Schedule", "wrap", ({ id }) => id],
-      ["Rule", "wide", formatRule],
-      ["Last run", "wrap", renderLastRun],
-      ["Next run", "wrap", renderNextRun],
-      [renderHiddenHeading("Actions"), "", renderRunButton],
-    ],
+    columns: createColumns(queue, setRequest),
     items: data,
     getKey: ({ id }) => id,
     initialRows: 5,
   });
   const status = result !== undefined &&
     html`<p class=${result.kind} role="status">${result.text}</p>`;
-  return [renderFailure(failure), table, status];
+  const dialog = request !== undefined &&
+    html`<${ScheduleDialog} ...${request} topic=${topic} onClose=${handleClose} />`;
+  return [renderFailure(failure), table, status, dialog];
 }
 
-function formatRule({ schedule }: Schedule): string {
-  return schedule?.cron
-    ? `${schedule.cron} (${schedule.timeZone || "UTC"})`
-    : `every ${formatDuration(Number(schedule?.intervalMs))}`;
+function createColumns(
+  queue: Queue | undefined,
+  onRequest: (request: ScheduleRequest) => void,
+): Column<Schedule>[] {
+  const open = (action: ScheduleRequest["action"], schedule: Schedule) => () =>
+    onRequest({ action, schedule });
+  const renderName = (schedule: Schedule) =>
+    html`
+      <button class="link" aria-label="Inspect ${schedule.id}"
+        onClick=${open("inspect", schedule)}>${schedule.id}</button>
+    `;
+  const renderActions = (schedule: Schedule) =>
+    html`
+      <${Menu} label="Actions for schedule ${schedule.id}" items=${[
+        ["Run now…", open("run", schedule)],
+        ["Remove…", open("remove", schedule)],
+      ]} />
+    `;
+  return [
+    ["Schedule", "wrap", renderName],
+    ["Rule", "wide", formatRule],
+    ["Author", "wide wrap", ({ author }) => author || "–"],
+    ["Last run", "wrap", (schedule) => renderLastRun(schedule, queue)],
+    ["Next run", "wrap", renderNextRun],
+    [renderHiddenHeading("Actions"), "narrow", renderActions],
+  ];
+}
+
+function renderLastRun({ lastMs, lastJobId }: Schedule, queue?: Queue) {
+  if (lastJobId === "") return "never";
+  const time = formatRun(lastMs);
+  if (queue === undefined) return time;
+  return html`<a href=${formatJobLink(queue, lastJobId)}>${time}</a>`;
 }
 
 function renderNextRun({ nextMs, error }: Schedule) {
   const problem = error !== "" && html`<p class="bad">${error}</p>`;
   return html`${formatRun(nextMs) || "none"}${problem}`;
-}
-
-function formatRun(timeMs: string): string {
-  return formatTime(Number(timeMs)).slice(0, -".000".length);
 }

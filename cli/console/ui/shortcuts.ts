@@ -9,7 +9,7 @@ import { html } from "./view.ts";
 const STORAGE_KEY = "proglog-keys";
 
 const SHORTCUTS = [
-  ["1 to 7", "switch pages"],
+  ["1 to 6", "switch pages"],
   ["/", "focus the search field"],
   ["↑ ↓", "move between records"],
   ["Enter", "open a record"],

@@ -143,7 +143,7 @@ export function formatRetention(
   const inherited = isCompacted ? NO_LIMITS : defaults;
   const size = logSettings.retentionBytes ?? inherited.retentionBytes;
   const age = logSettings.retentionMs ?? inherited.retentionMs;
-  if (size === undefined && age === undefined) return "the agents' default";
+  if (size === undefined && age === undefined) return "the cluster's default";
   const scope = partitionCount > 1 ? " per partition" : "";
   const limits = [
     isCompacted ? "the newest record of each key" : "",

@@ -87,7 +87,7 @@ export function ConfigureTopicDialog({ topic, onClose }: TopicDialogProps) {
   const request = { name, changes, includePlan: true };
   return html`
     <${ChangeDialog} title="Settings of ${name}" confirmLabel="Change"
-      description="Changes apply to all partitions, and the size limit to each one separately. Enter none for no limit, or leave a field empty for the agents' default."
+      description="Changes apply to all partitions, and the size limit to each one separately. Enter none for no limit, or leave a field empty for the cluster's default."
       method="proglog.v1.Topics/Configure"
       request=${changes.length > 0 ? request : undefined} onClose=${onClose}>
       <${ConfigFields} form=${edited} onChange=${setEdited} />
@@ -101,8 +101,8 @@ export function DeleteTopicDialog({ topic, onClose }: TopicDialogProps) {
   // The ID stays that of the previewed topic, even if another one takes its name.
   const [expectLogId] = useState(topic.id);
   return html`
-    <${ChangeDialog} title="Delete the topic ${name}" confirmLabel="Delete"
-      description="Permanently deletes all partitions with their records, settings and cursors."
+    <${ChangeDialog} title="Delete topic ${name}" confirmLabel="Delete"
+      description="Permanently deletes all partitions with their records and settings, and the positions of their readers."
       method="proglog.v1.Logs/Delete"
       request=${{ name, expectLogId, wholeTopic: true }}
       onClose=${onClose} onDone=${() => location.hash = "#topics"} />

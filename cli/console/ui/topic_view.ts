@@ -15,6 +15,7 @@ import type { LogInfo, Partition, Topic } from "./messages.ts";
 import { usePolling } from "./polling.ts";
 import { ProduceDialog } from "./produce_dialog.ts";
 import { Records } from "./records.ts";
+import { ScheduleTable } from "./schedule_table.ts";
 import { formatRetention, type RetentionDefaults } from "./summary.ts";
 import { type Column, renderTable } from "./table.ts";
 import {
@@ -23,7 +24,13 @@ import {
   GrowTopicDialog,
 } from "./topic_dialogs.ts";
 import { renderWithheldNotice } from "./transaction_table.ts";
-import { html, isReadOnly, renderPollStatus, renderTitle } from "./view.ts";
+import {
+  html,
+  isReadOnly,
+  renderPollStatus,
+  renderProperties,
+  renderTitle,
+} from "./view.ts";
 
 const POLL_INTERVAL_MS = 3_000;
 const DIALOGS = {
@@ -138,7 +145,10 @@ function renderTab(state: TopicState, options: TabOptions) {
     case "groups":
       return html`<${GroupTable} topic=${name} />`;
     case "settings":
-      return renderSettings(state, options);
+      return [
+        renderSettings(state, options),
+        html`<${ScheduleTable} topic=${name} />`,
+      ];
     default:
       // The key restarts the read if the topic is deleted and created again.
       return html`<${Records} key=${id} kind="topic" name=${name} />`;
@@ -164,19 +174,14 @@ function createPartitionColumns(topic: string): Column<Partition>[] {
 
 function renderSettings(state: TopicState, { defaults, open }: TabOptions) {
   const { partitionCount, configs } = state.topic;
-  const settings = [
+  const settings: [string, string][] = [
     ["Partitions", formatCount(partitionCount)],
     ["Keeps", formatTopicRetention(state, defaults)],
     ...Object.entries({ "cleanup.policy": "delete", ...configs }).sort(),
   ];
   return html`
     <section class="card settings" aria-label="Settings">
-      <dl class="properties">${settings.map(([name, value]) =>
-        html`
-          <dt>${name}</dt>
-          <dd>${value}</dd>
-        `
-      )}</dl>
+      ${renderProperties(settings)}
       <p class="quiet">All other settings have their default values.</p>
       ${!isReadOnly() && html`
         <p class="bar">

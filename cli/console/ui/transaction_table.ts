@@ -1,11 +1,13 @@
 /** The table of the Kafka transactions that have been open for a while. */
 import { useState } from "preact/hooks";
+import { describePartition } from "../../../core/text/vocabulary.ts";
 import { formatSubject } from "../../shared/table_usage.ts";
 import { formatNames } from "../../text/names.ts";
 import { call } from "./api.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import { formatDuration, pluralize } from "./format.ts";
 import type { Transaction } from "./messages.ts";
+import { usePartitions } from "./partitions.ts";
 import { usePolling } from "./polling.ts";
 import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
 import { html, isReadOnly, renderRecordCount } from "./view.ts";
@@ -18,9 +20,9 @@ const COLUMNS: readonly Column<Transaction>[] = [
   ["Transaction", "name", ({ id }) => html`<strong title=${id}>${id}</strong>`],
   ["Owner", "wide", ({ owner }) => formatSubject(owner)],
   [
-    "Logs",
+    "Writes to",
     "wrap wide",
-    ({ logs, logCount }) => formatNames(logs, logCount) || "–",
+    (item) => html`<${Targets} transaction=${item} />`,
   ],
   ["Open for", "number", ({ ageMs }) => formatDuration(Number(ageMs))],
   [
@@ -63,6 +65,14 @@ export function OpenTransactions() {
   return html`${table}${dialog}`;
 }
 
+/** Renders the first partitions that a transaction has written to. */
+function Targets({ transaction }: { readonly transaction: Transaction }) {
+  const { logs, logCount } = transaction;
+  const locate = usePartitions(logs);
+  const names = logs.map((log) => describePartition(locate(log)));
+  return formatNames(names, logCount) || "–";
+}
+
 /** Fetches the first page of the listing, which has the oldest transactions. */
 async function fetchOldest(): Promise<Transaction[]> {
   const { transactions } = await call<{ transactions: Transaction[] }>(
@@ -89,6 +99,6 @@ export function renderWithheldNotice(count: number) {
   const records = pluralize(count, "record");
   return html`
     <p
-      class="notice">An <a href="#cluster">open transaction</a> withholds ${records}. Readers and exports stop there until it ends.</p>
+      class="notice">An <a href="#overview">open transaction</a> withholds ${records}. Readers and exports stop there until it ends.</p>
   `;
 }

@@ -83,10 +83,33 @@ export function renderPollStatus(
 
 /**
  * Renders the title of a page. If `name` is not empty, it follows a link to the
- * view, as in "Logs / orders".
+ * view, as in "Topics / orders".
  */
 export function renderTitle(view: string, name: string): ComponentChild {
   if (name === "") return html`<h2>${view}</h2>`;
   const link = html`<a href="#${view.toLowerCase()}">${view}</a>`;
   return html`<h2>${link} <span aria-hidden="true">/</span> ${name}</h2>`;
+}
+
+/** Renders a list of names and their values. */
+export function renderProperties(
+  properties: readonly (readonly [name: string, value: ComponentChild])[],
+): ComponentChild {
+  const items = properties.map(([name, value]) =>
+    html`
+      <dt>${name}</dt>
+      <dd>${value}</dd>
+    `
+  );
+  return html`<dl class="properties">${items}</dl>`;
+}
+
+/** Renders the notice for a user who may not read the status of nodes. */
+export function renderClusterDenial(failure: string): ComponentChild {
+  return html`
+    <div class="notice info">
+      <p>Nodes, charts and history need the permission “describe” on the cluster.</p>
+      <p class="quiet">${failure}</p>
+    </div>
+  `;
 }

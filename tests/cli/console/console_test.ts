@@ -63,6 +63,7 @@ Deno.test("a read-only console allows reads and rejects changes", () =>
       ["/proglog.v1.TopicRecords/Fetch", { topic: "default" }],
       ["/proglog.v1.Groups/List", {}],
       ["/proglog.v1.Access/List", {}],
+      ["/proglog.v1.Queues/ListSchedules", { topic: "default" }],
     ];
     for (const [path, request] of reads) {
       const response = await visit(path, request);
@@ -80,6 +81,12 @@ Deno.test("a read-only console allows reads and rejects changes", () =>
       ["/proglog.v1.Consumers/PutCursor", { name: "a" }],
       ["/proglog.v1.Backups/ReadState", {}],
       ["/proglog.v1.Access/Change", {}],
+      ["/proglog.v1.Queues/RunSchedule", { topic: "default", id: "a" }],
+      ["/proglog.v1.Queues/PutSchedule", {
+        topic: "default",
+        id: "a",
+        delete: true,
+      }],
     ];
     for (const [path, request] of calls) {
       const response = await visit(path, request);

@@ -26,16 +26,18 @@ Deno.test("describeEvent() describes the subject and action of an administrative
     call("Drain", {}),
     call("Drain", { end: true }),
     call("Consumers.Reset", { name: "billing", log: "payments" }),
+    call("Consumers.Reset", { name: "kafka/billing", log: "orders/1" }),
     call("Later.Call", {}),
   ];
   assert.deepEqual(texts, [
-    "root created the log payments",
-    "root renamed the log a to b",
-    "root tried to delete the log a: There is no log a",
-    "root trimmed the log default",
+    "root created the topic payments",
+    "root renamed the topic a to b",
+    "root tried to delete the topic a: There is no log a",
+    "root trimmed topic default",
     "root drained node-1",
     "root took node-1 back into service",
-    "root reset the cursor billing of the log payments",
+    "root reset cursor billing of topic payments",
+    "root reset group billing of partition 1 of topic orders",
     "root called Later.Call: done",
   ]);
 });

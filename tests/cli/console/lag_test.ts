@@ -1,14 +1,9 @@
 /** Tests the console's rules for lag: risk, trend, and the merging of cursors. */
 import assert from "node:assert/strict";
-import {
-  addUnknownLag,
-  findGroupLink,
-  mergeCursors,
-} from "../../../cli/console/ui/cursor_list.ts";
+import { findOwningGroup } from "../../../cli/console/ui/cursor_list.ts";
 import {
   describeOverrides,
   describeState,
-  trackGroups,
 } from "../../../cli/console/ui/group_list.ts";
 import {
   describeLoss,
@@ -16,6 +11,11 @@ import {
   sumGroupLags,
   sumLags,
 } from "../../../cli/console/ui/lag.ts";
+import {
+  toReaders,
+  trackReaders,
+} from "../../../cli/console/ui/reader_list.ts";
+import { toCursorName } from "../../../net/group_cursor_names.ts";
 import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
 
 const MINUTE_MS = 60_000;
@@ -82,53 +82,64 @@ Deno.test("findTrend() ignores the oscillation that periodic commits cause", () 
   assert.equal(findTrend([900, ...Array(12).fill(0)]), "steady");
 });
 
-Deno.test("mergeCursors() returns one set for a group or a reader of a topic, the most urgent first", () => {
-  const cursor = (name: string, log: string, lagRecords: number, lost = 0) => ({
+Deno.test("toReaders() returns one reader for a group or the cursors of a topic, the most urgent first", () => {
+  const cursor = (name: string, topic: string, records: number, lost = 0) => ({
     name,
-    log,
-    lagRecords: `${lagRecords}`,
+    topic,
+    lagRecords: `${records}`,
     lagBytes: "0",
     lagMs: "0",
     lostRecords: `${lost}`,
   });
-  const sets = mergeCursors([
-    cursor("kafka/billing", "orders", 1),
-    cursor("kafka/billing", "orders/1", 2),
-    cursor("kafka/billing", "payments", 4),
+  const topics = [{ topic: "orders", lag: createLag({ records: 7 }) }];
+  const groups = [{ name: "billing", state: "Empty", topics }];
+  const cursors = [
+    cursor("kafka/billing", "orders", 7),
+    cursor("kafka/restored", "orders", 2),
     cursor("export", "orders", 10),
-    cursor("export", "orders/1", 20),
+    cursor("export", "orders", 20),
     cursor("export", "orders/eu", 0, 1),
-  ] as never);
+  ];
+  const readers = toReaders({ groups, cursors }, "");
   assert.deepEqual(
-    sets.map(({ name, cursors, lag }) => [name, cursors.length, lag.records]),
-    [["export", 1, 0], ["export", 2, 30], ["kafka/billing", 3, 7]],
+    readers.map(({ kind, name, lag }) => `${kind} ${name} ${lag.records}`),
+    [
+      "cursor export 0",
+      "cursor export 30",
+      "group billing 7",
+      "group restored 2",
+    ],
+  );
+  assert.ok(
+    readers[3].lag.unknown,
+    "a group that is not listed may lack a commit",
   );
 });
 
-Deno.test("findGroupLink() links to a group only if the cursor's name has its ID", () => {
-  assert.equal(findGroupLink("kafka/billing"), "#groups/billing");
-  assert.equal(findGroupLink("kafka/escaped/_a_20b"), "#groups");
-  assert.equal(findGroupLink("billing"), undefined);
+Deno.test("findOwningGroup() recognizes plain, escaped and hashed IDs", () => {
+  const ids = ["billing", "a b/c", "é".repeat(200), `a${"é".repeat(200)}`];
+  for (const id of ids) {
+    assert.equal(findOwningGroup(toCursorName(id), new Set(ids)), id);
+  }
+  assert.equal(findOwningGroup("billing", new Set(ids)), undefined);
+  assert.equal(findOwningGroup("kafka/bill", new Set(ids)), undefined);
 });
 
-Deno.test("trackGroups() keeps the newest samples of the lag in the selected topic", () => {
-  let tracked: ReturnType<typeof trackGroups> = [];
-  for (const records of [1, 2, 3]) {
+Deno.test("trackReaders() keeps the newest samples of the lag in the selected topic", () => {
+  let tracked = [];
+  for (let records = 1; records <= 31; records++) {
     const topics = [
       { topic: "orders", lag: createLag({ records }) },
       { topic: "payments", lag: createLag({ records: 100 }) },
     ];
-    const options = { topic: "orders", atMs: records * 1_000, samplesMax: 2 };
-    tracked = trackGroups(
+    const groups = [{ name: "billing", state: "Empty", topics }];
+    tracked = trackReaders(
       tracked,
-      [{ name: "billing", topics }] as never,
-      options,
+      toReaders({ groups, cursors: [] }, "orders"),
     );
   }
-  assert.deepEqual(tracked[0]?.samples, [{ atMs: 2_000, records: 2 }, {
-    atMs: 3_000,
-    records: 3,
-  }]);
+  const { recentLags } = tracked[0];
+  assert.deepEqual([recentLags[0], recentLags.at(-1)], [2, 31]);
 });
 
 Deno.test("describeLoss() never reports an unknown lag as safe", () => {
@@ -142,25 +153,6 @@ Deno.test("describeLoss() never reports an unknown lag as safe", () => {
   assert.deepEqual(describe(createLag({})), ["warn", "unknown"]);
   assert.deepEqual(describe(), ["warn", "unknown"], "an older agent");
   assert.deepEqual(describeLoss(sumGroupLags([])), ["warn", "unknown"]);
-});
-
-Deno.test("addUnknownLag() marks the cursors of groups that may lack a commit", () => {
-  const sets = ["reader", "kafka/a", "kafka/b", "kafka/escaped/_c_20d"].map((
-    name,
-  ) => ({ name, lag: sumLags([]) }));
-  const findUnknown = (counts?: Record<string, number>) => {
-    const groups = counts &&
-      Object.entries(counts).map(([name, uncommittedCount]) => ({
-        group: { name },
-        lag: sumGroupLags([{ uncommittedCount }]),
-      }));
-    return addUnknownLag(sets as never, groups as never).filter(({ lag }) =>
-      lag.unknown
-    ).map(({ name }) => name);
-  };
-  assert.deepEqual(findUnknown({ a: 1, b: 0, "c d": 0 }), ["kafka/a"]);
-  assert.deepEqual(findUnknown({ a: 0, b: 0, "c d": 1 }), [sets[3]!.name]);
-  assert.equal(findUnknown().length, 3);
 });
 
 Deno.test("describeState() reports a rebalance of either group protocol", () => {

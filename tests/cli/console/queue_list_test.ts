@@ -1,10 +1,13 @@
 /** Tests the merging of the queues of a topic. */
 import assert from "node:assert/strict";
 import {
-  findProblems,
   formatJobCount,
   mergeQueues,
 } from "../../../cli/console/ui/queue_list.ts";
+import {
+  findProblems,
+  groupProblems,
+} from "../../../cli/console/ui/queue_problems.ts";
 
 Deno.test("mergeQueues() adds up the jobs of a topic and keeps the oldest", () => {
   const counts = {
@@ -16,12 +19,12 @@ Deno.test("mergeQueues() adds up the jobs of a topic and keeps the oldest", () =
     failed: 3,
     deadLetters: "4",
   };
-  const other = { ...counts, name: "mail", log: "orders/eu", oldestMs: "0" };
-  const rows = mergeQueues([
-    { ...counts, name: "mail", log: "orders", oldestMs: "90", isPaused: true },
-    other,
-    { ...counts, name: "mail", log: "orders/1", oldestMs: "100" },
-  ] as never);
+  const other = { ...counts, name: "mail", topic: "orders/7", oldestMs: "0" };
+  const partitions = [
+    { ...counts, name: "mail", topic: "orders", partition: 0, oldestMs: "90" },
+    { ...counts, name: "mail", topic: "orders", partition: 1, oldestMs: "100" },
+  ];
+  const rows = mergeQueues([partitions[0], other, partitions[1]]);
   const totals = {
     workers: 2,
     open: "10",
@@ -32,12 +35,8 @@ Deno.test("mergeQueues() adds up the jobs of a topic and keeps the oldest", () =
     deadLetters: "8",
   };
   assert.deepEqual(rows, [
-    {
-      queue: { ...totals, name: "mail", log: "orders/1", oldestMs: "100" },
-      logCount: 2,
-      pausedCount: 1,
-    },
-    { queue: other, logCount: 1, pausedCount: 0 },
+    { queue: { ...partitions[1], ...totals }, partitions },
+    { queue: other, partitions: [other] },
   ]);
 });
 
@@ -65,4 +64,22 @@ Deno.test("findProblems() reports a stalled queue instead of the age of its jobs
   assert.match(problem.remedy, /^The disk is full\. Free disk space/);
   assert.deepEqual(others, []);
   assert.equal(findProblems(queue)[0].kind, "old_job");
+});
+
+Deno.test("groupProblems() lists causes first, and adds up the partitions of a queue", () => {
+  const queue = { name: "workers", workers: 1, deadLetters: "2" };
+  const queues = [
+    { ...queue, topic: "mail", partition: 0 },
+    { ...queue, topic: "mail", partition: 1 },
+    { ...queue, topic: "texts", stallReason: "The disk is full" },
+  ];
+  assert.deepEqual(
+    groupProblems(queues, () => true).map((problems) =>
+      problems.map(({ queue, text }) => `${queue.topic} ${text}`)
+    ),
+    [["texts cannot end any job"], [
+      "mail has 4 dead jobs",
+      "texts has 2 dead jobs",
+    ]],
+  );
 });

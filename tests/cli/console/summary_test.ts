@@ -40,7 +40,7 @@ Deno.test("formatRetention() combines a log's own limits with the defaults", () 
   assert.equal(formatRetention(small, defaults), "7 days, 2.0 MB");
   const all = own({ retentionMs: "0" });
   assert.equal(formatRetention(all, defaults), "everything");
-  assert.equal(formatRetention(own({}), {}), "the agents' default");
+  assert.equal(formatRetention(own({}), {}), "the cluster's default");
 });
 
 Deno.test("sortLogs() sorts logs by name, size, rate and last record", () => {

@@ -1,4 +1,4 @@
-/** The steps of the console test that inspect the Cluster page and change nothing. */
+/** The steps of the console test that inspect the nodes and change nothing. */
 import assert from "node:assert/strict";
 import { checkAccessibility, type ConsoleSession } from "./console_page.ts";
 
@@ -10,16 +10,22 @@ export async function checkClusterView(
     .waitFor();
   for (const name of cluster.names) {
     await page.getByRole("row", { name: new RegExp(`^${name}`) }).waitFor();
+  }
+  await page.getByRole("img", { name: /^Commit latency.*: median/ })
+    .waitFor();
+  await page.getByText("There are no groups or cursors yet").waitFor();
+  await page.getByRole("cell", { name: "default" }).waitFor();
+  await checkAccessibility(page, "overview");
+
+  await page.getByRole("link", { name: "Internals" }).click();
+  for (const name of cluster.names) {
     const pass = new RegExp(`^segment scrub ${name} .* ago$`);
     await page.getByRole("row", { name: pass }).waitFor();
   }
   await page.getByRole("row", { name: /^queues 0 \d+,000 0%/ }).waitFor();
-  await page.getByRole("img", { name: /^Commit latency.*: median/ })
-    .waitFor();
   await page.getByText(/^expire in 36\d days$/).waitFor();
-  await page.getByText("There are no cursors yet").waitFor();
-  await page.getByRole("cell", { name: "default" }).waitFor();
-  await checkAccessibility(page, "cluster");
+  await checkAccessibility(page, "internals");
+  await page.getByRole("link", { name: "Overview" }).click();
 }
 
 /** Checks that a status which arrives late moves no item of an open menu. */
@@ -33,7 +39,7 @@ export async function checkMenuIsStable(
     locateItem("Remove…").evaluate((item) => item.offsetTop);
   const statusCalls = "**/proglog.v1.Admin/GetStatus";
   await page.route(statusCalls, (route) => route.abort());
-  await page.getByRole("row", { name: new RegExp(`^${name}.* silent`) })
+  await page.getByRole("row", { name: new RegExp(`^${name}.* unreachable`) })
     .waitFor();
   await page.getByRole("button", { name: `Actions for ${name}` }).click();
   const item = await locateItem("Remove…").elementHandle();

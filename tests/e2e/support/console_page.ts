@@ -35,38 +35,48 @@ export async function withConsole(
 ): Promise<void> {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, options);
-    const child = workspace.spawn(["console", ...cluster.addresses]);
-    const reader = child.stdout.pipeThrough(new TextDecoderStream())
-      .getReader();
-    const { value = "" } = await reader.read();
-    const url = /http:\S+/.exec(value)?.[0] ?? assert.fail(value);
-    const browser = await chromium.launch({
-      executablePath: CHROMIUM,
-      args: ["--no-sandbox"],
-    });
-    try {
-      const page = await browser.newPage({ viewport: WIDE });
-      page.setDefaultTimeout(WAIT_MS);
-      const errors: string[] = [];
-      page.on("pageerror", (error) => errors.push(error.message));
-      page.on("request", (request) => {
-        const isSameOrigin = request.url().startsWith(new URL(url).origin);
-        if (!isSameOrigin && !request.url().startsWith("data:")) {
-          errors.push(`Unexpected request for ${request.url()}`);
-        }
-      });
-      await page.goto(url);
-      await page.evaluate(axe.source);
-      await test({ url, cluster, workspace, page });
-      assert.deepEqual(errors, []);
-    } finally {
-      await browser.close();
-      child.kill("SIGTERM");
-      await reader.cancel();
-      await child.stderr.cancel();
-      assert.equal((await child.status).code, 0);
-    }
+    await openConsole(cluster, [], test);
   });
+}
+
+/** Like `withConsole`, for a running cluster and with more arguments for the command. */
+export async function openConsole(
+  cluster: Cluster,
+  args: readonly string[],
+  test: (session: ConsoleSession) => Promise<void>,
+): Promise<void> {
+  const { workspace } = cluster;
+  const child = workspace.spawn(["console", ...args, ...cluster.addresses]);
+  const reader = child.stdout.pipeThrough(new TextDecoderStream())
+    .getReader();
+  const { value = "" } = await reader.read();
+  const url = /http:\S+/.exec(value)?.[0] ?? assert.fail(value);
+  const browser = await chromium.launch({
+    executablePath: CHROMIUM,
+    args: ["--no-sandbox"],
+  });
+  try {
+    const page = await browser.newPage({ viewport: WIDE });
+    page.setDefaultTimeout(WAIT_MS);
+    const errors: string[] = [];
+    page.on("pageerror", (error) => errors.push(error.message));
+    page.on("request", (request) => {
+      const isSameOrigin = request.url().startsWith(new URL(url).origin);
+      if (!isSameOrigin && !request.url().startsWith("data:")) {
+        errors.push(`Unexpected request for ${request.url()}`);
+      }
+    });
+    await page.goto(url);
+    await page.evaluate(axe.source);
+    await test({ url, cluster, workspace, page });
+    assert.deepEqual(errors, []);
+  } finally {
+    await browser.close();
+    child.kill("SIGTERM");
+    await reader.cancel();
+    await child.stderr.cancel();
+    assert.equal((await child.status).code, 0);
+  }
 }
 
 /**

@@ -106,7 +106,7 @@ export async function checkUnknownLag(
     "latest",
     "--yes",
   );
-  for (const view of ["cluster", "cursors", `groups/${group}`, "groups"]) {
+  for (const view of ["overview", `groups/${group}`, "groups"]) {
     await page.evaluate(`location.hash = "#${view}"`);
     const row = page.getByRole("row", { name: /up to 6 .*unknown/ }).first();
     await row.waitFor();

@@ -5,10 +5,11 @@
  */
 import type { ArchiveReader } from "../archive/catalog.ts";
 import { decodeRestorePoint, decodeTail } from "../archive/objects.ts";
-import type { RestorePlan } from "../archive/restore_plan.ts";
+import { planRestore, type RestorePlan } from "../archive/restore_plan.ts";
 import {
   downloadTails,
   readRestore,
+  type RestoreRead,
   type RestoreReadOptions,
 } from "../archive/restore_reader.ts";
 import type { BackupBatch } from "../cluster/backup/backup_codec.ts";
@@ -58,9 +59,44 @@ export interface ArchivedRecordsOptions {
 }
 
 /** Resolves to the state at a target. It reads no packs, and rejects like `readRestore`. */
-export async function readArchivedState(
+export function readArchivedState(
   options: RestoreReadOptions,
 ): Promise<ArchivedState> {
+  return replay(options, () => undefined);
+}
+
+/**
+ * Resolves to the last state up to the target that has all the named logs, or to
+ * undefined if the archive can restore none. It goes back one restore point at a time.
+ */
+export async function readLastStateWith(
+  names: readonly string[],
+  options: RestoreReadOptions,
+): Promise<ArchivedState & { readonly isLatest: boolean } | undefined> {
+  const hasAll = ({ logs }: Sections): boolean =>
+    names.every((name) => logs.findId(name) !== undefined);
+  for (let { target } = options;;) {
+    let foundIndex: number | undefined;
+    const state = await replay({ ...options, target }, (sections, index) => {
+      if (hasAll(sections)) foundIndex = index;
+    });
+    if (hasAll(state.sections)) {
+      return { ...state, isLatest: target.kind === "latest" };
+    }
+    const index = foundIndex ??
+      Math.min(state.plan.point.baseIndex, state.lastIndex - 1);
+    target = { kind: "entry", index };
+    if (planRestore(state.survey.chains, target) === undefined) {
+      return undefined;
+    }
+  }
+}
+
+/** Replays the entries up to a target, and calls `onApplied` after each. */
+async function replay(
+  options: RestoreReadOptions,
+  onApplied: (sections: Sections, index: number) => void,
+): Promise<ArchivedState & Pick<RestoreRead, "survey">> {
   const sections = new Sections({});
   const read = await readRestore(options, {
     start: (state) => Promise.resolve(sections.reset(state.sections)),
@@ -68,6 +104,7 @@ export async function readArchivedState(
       for (const entry of entries) {
         const { meta = entry.meta } = cancelForget(entry);
         sections.apply(toPendingEntry({ ...entry, meta }));
+        onApplied(sections, entry.index);
       }
       return Promise.resolve();
     },

@@ -119,8 +119,14 @@ function parseStart(text: string): Parsed<readonly [string, number]> {
   const [, topic, partition = 0, offset] =
     /^(.+?)(?::(\d{1,4}))?=(\d{1,15})$/.exec(text) ?? [];
   return topic === undefined
-    ? { ok: false, message: "expected TOPIC[:PARTITION]=OFFSET, such as orders=1000" }
-    : { ok: true, value: [partitionLogName(topic, Number(partition)), Number(offset)] };
+    ? {
+      ok: false,
+      message: "expected TOPIC[:PARTITION]=OFFSET, such as orders=1000",
+    }
+    : {
+      ok: true,
+      value: [partitionLogName(topic, Number(partition)), Number(offset)],
+    };
 }
 
 /** The file name that stands for stdin or stdout. */
@@ -260,9 +266,9 @@ function summaryToJson(path: string, summary: BackupSummary) {
 
 function* formatSummary(path: string, summary: BackupSummary) {
   const { logCount, recordCount, expiredCount, index, clusterId } = summary;
-  yield `${path}: ${
-    formatRecordCount(recordCount)
-  } of ${formatCount(logCount, "partition")}, as of entry ${index} of cluster ${clusterId}`;
+  yield `${path}: ${formatRecordCount(recordCount)} of ${
+    formatCount(logCount, "partition")
+  }, as of entry ${index} of cluster ${clusterId}`;
   yield `${formatSize(summary.recordBytes)} of records in ${
     formatSize(summary.fileBytes)
   }`;
@@ -335,11 +341,16 @@ export function* formatContents(contents: BackupContents) {
   const createdAt = formatLocalSeconds(head.createdMs);
   yield `backup of ${createdAt}, as of entry ${head.index} of cluster ${head.clusterId}`;
   const rows = logs.map((log) => toRow(log, contents));
-  yield* formatTable([["TOPIC", "PARTITION", "OFFSETS", "RECORDS", "SIZE"], ...rows], {
+  yield* formatTable([
+    ["TOPIC", "PARTITION", "OFFSETS", "RECORDS", "SIZE"],
+    ...rows,
+  ], {
     width: outputWidth(),
     optional: ["OFFSETS", "SIZE"],
   });
-  yield `${formatCount(sections.cursors.size, "position")} of groups, cursors and queues`;
+  yield `${
+    formatCount(sections.cursors.size, "position")
+  } of groups, cursors and queues`;
   if (ledgers.length > 0) {
     const bytes = ledgers.reduce((sum, log) => sum + log.recordBytes, 0);
     yield `${
@@ -356,5 +367,11 @@ function toRow(log: BackupLog, { sections }: BackupContents): string[] {
   const offsets = count === 0 ? "-" : `${firstOffset} .. ${nextOffset - 1}`;
   const { topic, partition = 0 } = sections.topics.findByLog(log.id) ?? {};
   const topicName = topic ? sections.logs.name(topic.logIds[0]!) : name;
-  return [topicName ?? name, `${partition}`, offsets, `${count}`, formatSize(recordBytes)];
+  return [
+    topicName ?? name,
+    `${partition}`,
+    offsets,
+    `${count}`,
+    formatSize(recordBytes),
+  ];
 }

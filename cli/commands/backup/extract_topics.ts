@@ -2,11 +2,14 @@
  * Takes a backup of some topics from an archive, into a temporary file.
  * `proglog backup restore URL --topic` then restores it like any other backup file.
  */
+import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { quoteName } from "../../../core/names.ts";
 import {
   type ArchivedState,
   readArchivedRecords,
   readArchivedState,
+  readLastStateWith,
 } from "../../../core/node/archived_state.ts";
 import type { ObjectStore } from "../../../core/object_store.ts";
 import { formatIsoTime } from "../../../core/text/iso_time.ts";
@@ -67,7 +70,7 @@ export async function extractTopics(
       if (state.sections.logs.findId(from) !== undefined) continue;
       throw new ProglogError(
         "not_found",
-        `Cannot restore topic "${from}": it did not exist at ${time}; set --to to a time at which it existed`,
+        `Cannot restore topic "${from}": it did not exist at ${time}; omit --to to restore its last state`,
       );
     }
     printNotice(`reading the state at ${time} (entry ${state.lastIndex})`);
@@ -77,7 +80,10 @@ export async function extractTopics(
   }
 }
 
-/** Reads the requested state. The default is that of an interrupted restore, or the latest. */
+/**
+ * Reads the requested state. The default is that of an interrupted restore, or else the
+ * last one with the topics, which ends right before a deletion.
+ */
 async function readState(
   store: ObjectStore,
   clusterId: string,
@@ -90,15 +96,47 @@ async function readState(
     : requested;
   const { allowMissingPacks } = options;
   const common = { store, clusterId, target, allowMissingPacks };
-  const state = await withProgress((callbacks) =>
-    readArchivedState({ ...common, ...callbacks, nowMs: Date.now() })
-  );
+  const state = await withProgress((callbacks) => {
+    const readOptions = { ...common, ...callbacks, nowMs: Date.now() };
+    return target.kind === "latest"
+      ? readLastState(readOptions, options)
+      : readArchivedState(readOptions);
+  });
   const other = interrupted.find(({ index }) => index !== state.lastIndex);
   if (other === undefined) return state;
   throw new ProglogError(
     "already_exists",
     `Cannot restore topic "${other.name}" as of entry ${state.lastIndex}: its restore as of entry ${other.index} is incomplete; resume it with --to-entry ${other.index} instead of --to, or delete the topic`,
   );
+}
+
+/** Reads the last state with the topics. Rejects if the archive has not caught up with it. */
+async function readLastState(
+  readOptions: RestoreReadOptions,
+  { client, names }: ExtractOptions,
+): Promise<ArchivedState> {
+  const topics = names.map(({ from }) => from);
+  const state = await readLastStateWith(topics, readOptions);
+  if (state === undefined) {
+    throw new ProglogError(
+      "not_found",
+      `Cannot restore ${
+        topics.map(quoteName).join(" and ")
+      }: no state that the archive keeps has ${
+        topics.length === 1 ? "this topic" : "all these topics"
+      }; \`proglog backup status\` shows how far back it reaches`,
+    );
+  }
+  if (!state.isLatest) return state;
+  for (const topic of topics) {
+    const isDeleted = await findLog({ client, log: topic }) === undefined;
+    if (!isDeleted || client.clusterId !== readOptions.clusterId) continue;
+    throw new ProglogError(
+      "conflict",
+      `Cannot restore topic "${topic}" yet: the archive does not have its deletion, so it may lack the last records. Repeat the command when \`proglog backup status\` is up to date, or accept that with --to-entry ${state.lastIndex}`,
+    );
+  }
+  return state;
 }
 
 /**

@@ -156,7 +156,9 @@ class BackupValidator {
     const validation = checkRecords(records);
     if (!validation.ok || validation.count !== count) {
       throw corruptError(
-        `invalid records in ${describeLogName(log.name, quoteName)} at offset ${baseOffset}`,
+        `invalid records in ${
+          describeLogName(log.name, quoteName)
+        } at offset ${baseOffset}`,
       );
     }
     const progress = this.#progress.get(logId) ?? startProgress(baseOffset);
@@ -166,7 +168,9 @@ class BackupValidator {
       (batchEnd === baseOffset + count && batchEnd <= log.nextOffset);
     const isContiguous = baseOffset === progress.nextOffset &&
       baseOffset >= log.startOffset && isValidRange;
-    if (!isContiguous) throw corruptError(`${describeLogName(log.name, quoteName)} has a gap`);
+    if (!isContiguous) {
+      throw corruptError(`${describeLogName(log.name, quoteName)} has a gap`);
+    }
     progress.nextOffset = batchEnd;
     if (progress.recordCount === 0) {
       progress.firstTimeMs = batch.appends[0]?.timeMs ?? Infinity;
@@ -217,7 +221,9 @@ class BackupValidator {
     const { nextOffset } = log;
     const progress = this.#progress.get(log.id) ?? startProgress(nextOffset);
     if (progress.nextOffset < nextOffset) {
-      throw corruptError(`the end of ${describeLogName(log.name, quoteName)} is missing`);
+      throw corruptError(
+        `the end of ${describeLogName(log.name, quoteName)} is missing`,
+      );
     }
     for (const { count } of this.#state.atomicWrites.listParts(log.id)) {
       progress.committedCount += count;

@@ -112,7 +112,7 @@ function declareRestoreCommand() {
       "proglog backup restore monday.backup --addr new1:8400 --dry-run",
       "proglog backup restore monday.backup --addr new1:8400",
       "proglog backup restore monday.backup --topic orders,payments=payments-monday",
-      "proglog backup restore s3://my-bucket/proglog --to 2h --topic payments",
+      "proglog backup restore s3://my-bucket/proglog --topic payments",
       "proglog backup restore s3://my-bucket/proglog --data-dir /var/lib/proglog/data",
       "proglog backup restore s3://my-bucket/proglog --archive s3://drills/monday --data-dir drill",
       "proglog backup restore file:///mnt/shared/proglog --data-dir restored --to 2h",
@@ -149,7 +149,7 @@ function declareRestoreCommand() {
     ))
     .addOption(archiveOption(
       "--to <time>",
-      "restore the state at this time, such as 2h (ago) or 2026-01-31T08:30:00Z (default: the latest)",
+      "restore the state at this time, such as 2h (ago) or 2026-01-31T08:30:00Z (default: the latest; for a deleted --topic, right before the deletion)",
       (text) => parseTime(text, Date.now()),
     ))
     .addOption(
@@ -508,7 +508,8 @@ function groupByTopic(
   return Map.groupBy(selections, ({ log, name }) => {
     const { topic } = parsePartition(name);
     const [firstId] = sections.topics.findByLog(log.id)?.topic.logIds ?? [];
-    const isPartition = firstId !== undefined && sourceIds.get(topic) === firstId;
+    const isPartition = firstId !== undefined &&
+      sourceIds.get(topic) === firstId;
     return isPartition ? topic : name;
   });
 }

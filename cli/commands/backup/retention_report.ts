@@ -133,7 +133,9 @@ export function* formatRetention(
   );
   if (paused.length === 0) return;
   yield `the restore pauses the retention of ${
-    paused.length === 1 ? describeLogName(paused[0]!) : `${paused.length} partitions`
+    paused.length === 1
+      ? describeLogName(paused[0]!)
+      : `${paused.length} partitions`
   } until you run \`proglog topics release\`; preview that with --all --dry-run`;
 }
 
@@ -146,10 +148,12 @@ function* formatRisks(
       ? `${action} the expired stream ${log}, with ${
         formatRecordCount(records)
       }`
-      : `${action} about ${
-        formatRecordCount(records)
-      } of ${describeLogName(log)}, by its ${cause} limit`;
+      : `${action} about ${formatRecordCount(records)} of ${
+        describeLogName(log)
+      }, by its ${cause} limit`;
   }
   if (risks.length <= LISTED_LOGS_MAX) return;
-  yield `${action} records of ${risks.length - LISTED_LOGS_MAX} more partitions`;
+  yield `${action} records of ${
+    risks.length - LISTED_LOGS_MAX
+  } more partitions`;
 }

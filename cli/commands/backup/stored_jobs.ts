@@ -51,7 +51,9 @@ export function describeMissingStores(
     .map(({ logId, name, store }) =>
       `the backup lacks ${
         countStoredJobs(store) + store.summary.dead
-      } waiting or dead jobs of ${describeNamedQueue({ log: sections.logs.name(logId)!, queue: name })}, because a client before 0.9.0 took it`
+      } waiting or dead jobs of ${
+        describeNamedQueue({ log: sections.logs.name(logId)!, queue: name })
+      }, because a client before 0.9.0 took it`
     );
 }
 

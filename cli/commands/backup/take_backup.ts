@@ -41,7 +41,10 @@ import { omitAborted } from "./committed_records.ts";
 import type { Throttle } from "./throttle.ts";
 import { describeLogName } from "../../shared/partitions.ts";
 import { quoteName } from "../../../core/names.ts";
-import {describePartition,  parsePartition } from "../../../core/text/vocabulary.ts";
+import {
+  describePartition,
+  parsePartition,
+} from "../../../core/text/vocabulary.ts";
 
 /** Maximum bytes of encoded state per block. */
 const STATE_BLOCK_BYTES_MAX = 1024 * 1024;
@@ -289,7 +292,9 @@ function applyStartOffsets(
     if (log !== undefined && offset <= log.nextOffset) continue;
     throw new ProglogError(
       "invalid_argument",
-      `Cannot start the backup of ${describeLogName(name, quoteName)} at offset ${offset}: ${
+      `Cannot start the backup of ${
+        describeLogName(name, quoteName)
+      } at offset ${offset}: ${
         log ? `it ends at ${log.nextOffset}` : "it is not in the backup"
       }`,
     );
@@ -360,7 +365,9 @@ function checkContinuous(
   if (writtenEnd === undefined || writtenEnd >= nextOffset) return;
   throw new ProglogError(
     "conflict",
-    `Cannot complete the backup: records of ${describeLogName(name, quoteName)} from offset ${writtenEnd} were deleted while it was being read; take the backup again`,
+    `Cannot complete the backup: records of ${
+      describeLogName(name, quoteName)
+    } from offset ${writtenEnd} were deleted while it was being read; take the backup again`,
   );
 }
 
@@ -375,7 +382,9 @@ function explainLostRecords(error: unknown): never {
     "corrupt",
     `Cannot complete the backup: offsets ${range.fromOffset} to ${
       range.endOffset - 1
-    } of ${describePartition(place, quoteName)} are lost; add --start ${start}=${range.endOffset} to leave out the records up to there`,
+    } of ${
+      describePartition(place, quoteName)
+    } are lost; add --start ${start}=${range.endOffset} to leave out the records up to there`,
     { details: { kind: "backup_lost" }, cause: error },
   );
 }

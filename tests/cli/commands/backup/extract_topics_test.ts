@@ -84,8 +84,15 @@ Deno.test("restore URL --topic restores a topic into a running cluster", async (
   const expected = ["1 b", "2 c", "3 d"];
 
   await t.step("but not as of a time after its deletion", async () => {
-    const err = await fail(source, `backup restore ${url} --topic pay`);
-    assert.match(err, /topic "pay": it did not exist at .*--to/);
+    const err = await fail(source, `backup restore ${url} --to 0s --topic pay`);
+    assert.match(err, /topic "pay": it did not exist at .*omit --to/);
+  });
+
+  await t.step("by default as it was right before its deletion", async () => {
+    await run(source, `backup restore ${url} --topic pay=last`);
+    assert.deepEqual(await read(source, "last"), [...expected, "4 late"]);
+    const err = await fail(source, `backup restore ${url} --topic never`);
+    assert.match(err, /no state that the archive keeps has this topic/);
   });
 
   await t.step("with its offsets and cursors, under its own name", async () => {
@@ -174,6 +181,31 @@ Deno.test("restore URL --topic restores a topic into a running cluster", async (
     assert.match(err, /Cannot read offsets 0 to 2 of topic "pay"/);
     await assert.rejects(read(target, "third"), { code: "not_found" });
   });
+});
+
+Deno.test("restore URL --topic waits for a deletion, and finds it behind later restore points", async () => {
+  await using cluster = await TestCluster.start();
+  const url = `file://${cluster.directory}/archive`;
+  Deno.mkdirSync(`${cluster.directory}/archive`);
+  await cluster.create("pay", "a");
+  await run(cluster, `backup enable --archive ${url}`);
+  await run(cluster, "backup set --backup-every 1s");
+  await waitForArchive(cluster, url);
+  await run(cluster, "backup set --backup-every 1h");
+  await cluster.client.produce(["b"], { log: "pay" });
+  await run(cluster, "topics delete pay --yes");
+  const restore = `backup restore ${url} --topic pay`;
+  assert.match(await fail(cluster, restore), /does not have its deletion/);
+
+  await run(cluster, "backup set --backup-every 1s");
+  for (const name of ["x", "y"]) {
+    await waitForArchive(cluster, url);
+    await cluster.create(name, "value");
+    await run(cluster, "cluster pack");
+  }
+  await waitForArchive(cluster, url);
+  await run(cluster, restore);
+  assert.deepEqual(await read(cluster, "pay"), ["0 a", "1 b"]);
 });
 
 Deno.test("restore URL --topic omits aborted, open and superseded records", async () => {

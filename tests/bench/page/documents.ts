@@ -164,7 +164,9 @@ export function formatHeadline(results: Results): string {
         others && ` (${others})`
       }.`;
     });
-  const leads = LEADS.flatMap((lead) => describeLead(lead, lines));
+  // The README links to the performance page, so a lead must be visible there.
+  const shown = selectTables(results, SUMMARY).flatMap(({ lines }) => lines);
+  const leads = LEADS.flatMap((lead) => describeLead(lead, shown));
   return `${headlines.join("\n")}\n\n${leads.join(" ")}`;
 }
 

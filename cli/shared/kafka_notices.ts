@@ -42,7 +42,7 @@ export function listKafkaNotices(nodes: readonly NodeReport[]): string[] {
   return [
     ...describeListeners(nodes),
     ...describeDisagreement(brokers),
-    ...new Set(brokers.flatMap(describeWaits)),
+    ...describeWaits(brokers),
   ];
 }
 
@@ -94,14 +94,21 @@ function describeDisagreement(brokers: readonly BrokerStatus[]): string[] {
   ];
 }
 
-function describeWaits({ name, waits, waitCount }: BrokerStatus): string[] {
-  const lines = waits.map((wait) =>
-    `${describeWait(wait)}. ${getWaitRemedy(wait)}`
+function describeWaits(brokers: readonly BrokerStatus[]): string[] {
+  // The producer and the consumer of one application often have the same client ID.
+  const byText = Map.groupBy(
+    brokers.flatMap(({ waits }) => waits),
+    describeWait,
   );
-  if (waitCount > waits.length) {
-    lines.push(
-      `${name}: only the longest ${waits.length} of ${waitCount} waits of Kafka clients are listed`,
+  const lines = Array.from(
+    byText,
+    ([text, [wait]]) => `${text}. ${getWaitRemedy(wait!)}`,
+  );
+  const omissions = brokers.filter(({ waits, waitCount }) =>
+    waitCount > waits.length
+  )
+    .map(({ name, waits, waitCount }) =>
+      `${name}: only the longest ${waits.length} of ${waitCount} waits of Kafka clients are listed`
     );
-  }
-  return lines;
+  return [...lines, ...omissions];
 }

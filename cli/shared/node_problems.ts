@@ -15,7 +15,10 @@ import {
   listTables,
   type NodeTable,
 } from "./table_usage.ts";
-import { describePartition, parsePartition } from "../../core/text/vocabulary.ts";
+import {
+  describePartition,
+  parsePartition,
+} from "../../core/text/vocabulary.ts";
 
 const CERTIFICATE_DAYS_MIN = 30;
 const FREE_BYTES_MIN = 1e9;
@@ -77,12 +80,18 @@ export function* checkNodeStatus(
   if (fillingId !== undefined) {
     yield describeFillingTransaction(fillingId, status);
   }
+  const freeBytes = Number(status.diskFreeBytes);
+  const isDiskLow = freeBytes < FREE_BYTES_MIN;
   for (const { name, problem } of status.failedChecks) {
-    yield { ...describeFailedCheck(name), detail: problem };
+    const isFull = isDiskLow && name === "disk_writable";
+    yield {
+      ...describeFailedCheck(name),
+      ...(isFull && { kind: "low_disk" }),
+      detail: problem.replace(/^Cannot append: /, ""),
+    };
   }
   yield* checkCertificates(status, nowMs);
-  const freeBytes = Number(status.diskFreeBytes);
-  if (freeBytes < FREE_BYTES_MIN) {
+  if (isDiskLow && !rejectsAppends(status)) {
     yield {
       kind: "low_disk",
       summary: `has ${formatSize(freeBytes)} left on its disk`,
@@ -118,6 +127,12 @@ export function* checkNodeStatus(
 function formatLogNames(logs: readonly string[], count: number): string {
   const names = logs.map((log) => describePartition(parsePartition(log)));
   return formatNames(names, count);
+}
+
+function rejectsAppends(
+  { failedChecks }: Pick<Status, "failedChecks">,
+): boolean {
+  return failedChecks.some(({ name }) => name === "disk_writable");
 }
 
 function* checkMemory(
@@ -187,7 +202,7 @@ function describeExpiry(daysLeft: number): string {
 function findFillingTransaction(
   { storage, oldestTransaction, failedChecks, diskFreeBytes }: Status,
 ): string | undefined {
-  const isFull = failedChecks.some(({ name }) => name === "disk_writable");
+  const isFull = rejectsAppends({ failedChecks });
   const isLow = Number(diskFreeBytes) <
     Math.max(FREE_BYTES_MIN, Number(storage?.segmentBytes ?? 0));
   if (storage?.blockingTransaction && (isFull || isLow)) {

@@ -129,7 +129,9 @@ export async function confirmPlans(
     const change = plans.length > 1 ? "make these changes" : plans[0]?.change;
     if (change === undefined) return [];
     return [
-      ...plans.flatMap((plan) => formatPlan(plan, { usesStoredNames: isReplaced(command) })),
+      ...plans.flatMap((plan) =>
+        formatPlan(plan, { usesStoredNames: isReplaced(command) })
+      ),
       `${change[0]?.toUpperCase()}${change.slice(1)}?`,
     ];
   }, prompter);
@@ -276,7 +278,10 @@ function toPastTense(change: string): string {
   );
 }
 
-function formatCursorChanges({ change, cursors, cursorCount }: Plan, { usesStoredNames }: PlanStyle): string[] {
+function formatCursorChanges(
+  { change, cursors, cursorCount }: Plan,
+  { usesStoredNames }: PlanStyle,
+): string[] {
   if (cursorCount === 0) return [];
   const isDeletion = /^delete (topic|log|partition) /.test(change);
   const counts = ["FROM", "TO", "SKIPS", "REPEATS"];
@@ -287,7 +292,10 @@ function formatCursorChanges({ change, cursors, cursorCount }: Plan, { usesStore
   const [, changedTopic] = /\btopic "?([^\s"]+)/.exec(change) ?? [];
   const toNames = ({ cursor, log }: Plan["cursors"][number]): string[] => {
     if (usesStoredNames) return [cursor, log];
-    const { topic, partition } = parsePartition(log, (it) => it === changedTopic);
+    const { topic, partition } = parsePartition(
+      log,
+      (it) => it === changedTopic,
+    );
     return [formatReaderName(cursor, topic), topic, `${partition}`];
   };
   const rows = cursors.map((change) => [

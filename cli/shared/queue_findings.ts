@@ -4,7 +4,13 @@ import { formatDuration } from "../../core/text/units.ts";
 import type { QueueInfo } from "../../net/client/mod.ts";
 import { formatCount } from "./queue_table.ts";
 import { formatCommand } from "../text/command_line.ts";
-import {toQueueArgument,  describeNamedQueue, formatQueueCommand, getPlace, type NamedQueue } from "./queue_names.ts";
+import {
+  describeNamedQueue,
+  formatQueueCommand,
+  getPlace,
+  type NamedQueue,
+  toQueueArgument,
+} from "./queue_names.ts";
 
 /**
  * Maximum time that a job may be overdue before it is reported as a problem.
@@ -79,10 +85,10 @@ export function findQueueProblems(info: NamedQueue): QueueFinding[] {
         info.isPaused ? "is paused" : "has no workers"
       }, and its open jobs keep records ${heldDuration} beyond the topic's age limit`,
       info.isPaused
-        ? `Raise the age limit, or resume the queue with ${
-          suggest("resume")
-        }`
-        : `Start a worker, or delete the queue with \`${formatDeleteCommand(info)}\``,
+        ? `Raise the age limit, or resume the queue with ${suggest("resume")}`
+        : `Start a worker, or delete the queue with \`${
+          formatDeleteCommand(info)
+        }\``,
     );
   }
   if (info.unwrittenLetters !== undefined) {

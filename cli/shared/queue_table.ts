@@ -112,7 +112,9 @@ function formatQueues(
 }
 
 /** Returns the reason why a queue holds back its jobs, if it does. */
-function getRestriction({ isPaused, isThrottled }: QueueInfo): string | undefined {
+function getRestriction(
+  { isPaused, isThrottled }: QueueInfo,
+): string | undefined {
   if (isPaused) return "paused";
   return isThrottled ? "throttled" : undefined;
 }

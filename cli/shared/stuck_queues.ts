@@ -3,7 +3,11 @@
  * the console's header both use it, so this file must run in a browser.
  */
 import { MINUTE_MS } from "../../core/timing/time.ts";
-import { describeQueue, parsePartition, type Partition } from "../../core/text/vocabulary.ts";
+import {
+  describeQueue,
+  parsePartition,
+  type Partition,
+} from "../../core/text/vocabulary.ts";
 
 /** The time for which a job must have been ready. */
 const READY_MIN_MS = MINUTE_MS;

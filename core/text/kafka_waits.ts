@@ -27,9 +27,10 @@ export function getWaitRemedy(
 ): string {
   if (transactionalId === "") {
     const create = `Run \`proglog topics create ${topic}\``;
-    return needsDefaults
+    const remedy = needsDefaults
       ? `${create}, or start the agents with --kafka-defaults to create topics on first use`
       : `${create}. With --kafka-defaults, only a client that allows automatic creation creates it`;
+    return `${remedy}. If it was deleted by mistake, use \`proglog backup restore\` instead`;
   }
   const inspect = "See `proglog cluster transactions`";
   return needsDefaults

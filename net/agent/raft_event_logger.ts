@@ -35,6 +35,8 @@ export class RaftEventLogger {
   #lastLeaderId: NodeId | undefined;
   /** The leader that a joining node logs as soon as it knows its name. */
   #unnamedLeaderId: NodeId | undefined;
+  /** The term of the last change of role. A sole voter wins before it has a view. */
+  #lastTerm: number | undefined;
   #isCampaigning = false;
   /** Whether this node is the last leader that it has known. */
   #hasLed = false;
@@ -88,6 +90,7 @@ export class RaftEventLogger {
   #logRoleChange(
     { role, term, forcedWithout }: RaftEvent & { kind: "role_changed" },
   ): void {
+    this.#lastTerm = term;
     const isCandidate = role === "pre_candidate" || role === "candidate";
     if (isCandidate && !this.#isCampaigning) {
       this.#isCampaigning = true;
@@ -152,7 +155,8 @@ export class RaftEventLogger {
   }
 
   #logLeader(id: NodeId, name: string): void {
-    const fields = { leader: name, leader_id: id, term: this.#getView()?.term };
+    const term = this.#getView()?.term ?? this.#lastTerm;
+    const fields = { leader: name, leader_id: id, term };
     this.#logger.info(LOG_MESSAGES.leaderChanged, fields);
   }
 

@@ -87,7 +87,9 @@ function formatMembersTable(members: Members): string[] {
     address,
     // A plain Serf agent has no RPC address.
     tags["rpc_addr"] ?? "-",
-    `${status === "failed" ? "unreachable" : status} for ${formatDuration(Number(sinceMs))}`,
+    `${status === "failed" ? "unreachable" : status} for ${
+      formatDuration(Number(sinceMs))
+    }`,
   ]);
   return formatTable([["NODE", "GOSSIP", "RPC", "STATE"], ...rows], {
     width: outputWidth(),

@@ -254,7 +254,9 @@ export class LogCopy {
     if (lostCount > 0) {
       const records = lostCount === 1 ? "1 record" : `${lostCount} records`;
       onWarning?.(
-        `retention or a trim deleted ${records} of ${describeLogName(log)} before the copy reached offset ${lowestOffset}`,
+        `retention or a trim deleted ${records} of ${
+          describeLogName(log)
+        } before the copy reached offset ${lowestOffset}`,
       );
       await target.skipTo(lowestOffset);
     }

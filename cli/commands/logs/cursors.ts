@@ -41,7 +41,10 @@ import { formatTable } from "../../text/table.ts";
 import { changeTopicCursor, selectByTopic } from "./topic_cursors.ts";
 import { formatCommand } from "../../text/command_line.ts";
 import { isReplaced } from "../../options/former_commands.ts";
-import {describeTopicQueue,  formatReaderName } from "../../shared/queue_names.ts";
+import {
+  describeTopicQueue,
+  formatReaderName,
+} from "../../shared/queue_names.ts";
 import { describeCursor } from "../../../core/text/vocabulary.ts";
 
 /** Creates the `proglog cursors` command. */
@@ -249,15 +252,12 @@ export function formatCursorTable(
   width: number,
 ): string[] {
   if (cursors.length === 0) return ["no cursors"];
-  const headings = ["LOG",    "CURSOR",
-    ...POSITION_HEADINGS,
-    "READER",
-  ];
+  const headings = ["LOG", "CURSOR", ...POSITION_HEADINGS, "READER"];
   const optional = ["BYTES", "READER", "NEXT", "BEHIND", "LOG", "LOSS IN"];
-  const rows = cursors.map((info) => [info.log, info.cursor, ...toPositionCells(info)]);
-  return formatTable([headings, ...rows], {    width,
-    optional,
-  });
+  const rows = cursors.map((
+    info,
+  ) => [info.log, info.cursor, ...toPositionCells(info)]);
+  return formatTable([headings, ...rows], { width, optional });
 }
 
 function toPositionCells(info: CursorInfo): string[] {

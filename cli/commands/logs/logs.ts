@@ -33,7 +33,11 @@ import {
   mayCompactMore,
   toCompactionChanges,
 } from "./compaction_options.ts";
-import { cursorToJson, formatCursorTable, formatReaderTable } from "./cursors.ts";
+import {
+  cursorToJson,
+  formatCursorTable,
+  formatReaderTable,
+} from "./cursors.ts";
 import { releaseCommand } from "./release.ts";
 import { logRetentionOptions } from "../../options/limit_options.ts";
 import {
@@ -172,7 +176,11 @@ export async function setLog(
   );
   const { json } = options;
   if (!json && plan.done) formatLogDetails(log, cmd).forEach(printEscaped);
-  printPlan(plan, { json, usesStoredNames: isReplaced(cmd), extraFields: { log: logToJson(log) } });
+  printPlan(plan, {
+    json,
+    usesStoredNames: isReplaced(cmd),
+    extraFields: { log: logToJson(log) },
+  });
 }
 
 function isEmpty(

@@ -56,7 +56,11 @@ export function releaseCommand(): AnyCommand {
       }
       await runPlan(
         cmd,
-        (client, mode) => release(client, { names, prefix }, { mode, usesStoredNames: isReplaced(cmd) }),
+        (client, mode) =>
+          release(client, { names, prefix }, {
+            mode,
+            usesStoredNames: isReplaced(cmd),
+          }),
         (plan) => plan.logs.length > 0,
       );
     },
@@ -73,7 +77,10 @@ interface Selection {
 async function release(
   client: ProglogClient,
   selection: Selection,
-  { mode, usesStoredNames }: { readonly mode: Mode; readonly usesStoredNames: boolean },
+  { mode, usesStoredNames }: {
+    readonly mode: Mode;
+    readonly usesStoredNames: boolean;
+  },
 ): Promise<Plan & { readonly logs: readonly string[] }> {
   const { logs } = client;
   const all = await Array.fromAsync(logs.list());

@@ -60,7 +60,9 @@ export async function changeTopicCursor(
   });
   const logs = allLogs.filter((log) => plans.has(log));
   if (logs.length === 0) {
-    const message = `There is no ${describeCursor(cursor, quoteName)} on topic "${topic}"`;
+    const message = `There is no ${
+      describeCursor(cursor, quoteName)
+    } on topic "${topic}"`;
     throw new ProglogError("not_found", message);
   }
   if (mode === "do") await applyAll(change, { logs, plans });

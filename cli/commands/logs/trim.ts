@@ -116,8 +116,15 @@ export async function trimLog(
     (client) =>
       withTopicWarning(client, advice, async () => {
         await confirmPlan(command, preview);
-        if (mode === "do") await trimAllServers(client, { ...options, usesStoredNames: isReplaced(command) }, request);
-        else printPlan(await preview(client), { ...options, usesStoredNames: isReplaced(command) });
+        if (mode === "do") {
+          await trimAllServers(client, {
+            ...options,
+            usesStoredNames: isReplaced(command),
+          }, request);
+        } else {printPlan(await preview(client), {
+            ...options,
+            usesStoredNames: isReplaced(command),
+          });}
       }),
   );
 }
@@ -133,7 +140,11 @@ export async function trimTopic(
     ...options,
     mode: readMode(command),
   });
-  printPlan(plan, { json: command.opts().json, usesStoredNames: isReplaced(command), extraFields: { name } });
+  printPlan(plan, {
+    json: command.opts().json,
+    usesStoredNames: isReplaced(command),
+    extraFields: { name },
+  });
   if (options.before !== "latest") return;
   const topic = await client.topics.describe(name, { partitions: true });
   warnOfWithheld(name, topic.partitions);

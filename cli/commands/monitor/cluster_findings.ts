@@ -201,7 +201,9 @@ function checkNode(
   }
   if (status === undefined) {
     const stateNote = node.state === "failed" || node.state === "left"
-      ? ` (${node.state === "left" ? "left" : "down"} for ${formatDuration(node.sinceMs)})`
+      ? ` (${node.state === "left" ? "left" : "down"} for ${
+        formatDuration(node.sinceMs)
+      })`
       : "";
     // The node may have been downgraded below the cluster's feature level. It
     // then exits before it can announce its version, so name the minimum.

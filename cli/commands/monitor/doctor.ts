@@ -220,7 +220,7 @@ async function checkCluster(
         ...await checkHiddenSpace(snapshot, options),
         ...notices,
       ],
-      incidents: healthDiagnoses.length === 0
+      incidents: healthDiagnoses.length === 0 && !hasKafkaWaits(snapshot)
         ? []
         : explain(await readTimeline(snapshot, options))
           .filter(({ timeMs }) => timeMs >= Date.now() - INCIDENT_AGE_MAX_MS)
@@ -234,6 +234,11 @@ async function checkCluster(
     }];
     return { isReachable: false, diagnoses, incidents: [] };
   }
+}
+
+/** Reports whether a Kafka client waits for a missing topic or an open transaction. */
+function hasKafkaWaits({ nodes }: ClusterSnapshot): boolean {
+  return nodes.some(({ status }) => Boolean(status?.kafka?.waitCount));
 }
 
 /** Reports the nodes that lack a Kafka listener of another. Only the leader affects the exit code. */

@@ -37,7 +37,11 @@ export function historyCommand(): AnyCommand {
       valueOption("--since <duration>", "how far to look back", parseDurationMs)
         .default(DAY_MS, "24h"),
     )
-    .option("--events", "also show every line of the nodes' diagnostic logs", false)
+    .option(
+      "--events",
+      "also show every line of the nodes' diagnostic logs",
+      false,
+    )
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
       const { since, events: includesEvents } = cmd.opts();

@@ -8,7 +8,7 @@ import {
   formatTransferReason,
   LOG_MESSAGES,
 } from "../../../net/telemetry/log_messages.ts";
-import { explainStorage } from "./storage_explanations.ts";
+import { explainDeletions, explainStorage } from "./storage_explanations.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 
 /** An incident and its probable cause. */
@@ -87,6 +87,7 @@ export function explain(timeline: Timeline): Explanation[] {
     ...explainRejectedAppends(timeline.events),
     ...stalls,
     ...explainStorage(timeline.events),
+    ...explainDeletions(timeline.events),
   ]
     .sort((a, b) => a.timeMs - b.timeMs);
 }
@@ -127,7 +128,8 @@ function findLeaderTerms(events: readonly TimelineEvent[]): LeaderTerm[] {
   for (const { message, fields, timeMs } of events) {
     if (message !== LOG_MESSAGES.leaderChanged) continue;
     const term = Number(fields["term"]);
-    if (byTerm.has(term)) continue;
+    // Before 0.9.0, a sole voter logged its first election without the term.
+    if (Number.isNaN(term) || byTerm.has(term)) continue;
     const leader = names.get(fields["leader_id"]) ?? String(fields["leader"]);
     byTerm.set(term, { term, timeMs, leader });
   }
@@ -670,5 +672,5 @@ function parseDiskProblem({ fields }: TimelineEvent): string {
   const diskProblem = problems.find((text) =>
     text.startsWith("disk_writable: ")
   );
-  return diskProblem?.slice("disk_writable: ".length) ?? "";
+  return diskProblem?.replace(/^disk_writable: (Cannot append: )?/, "") ?? "";
 }

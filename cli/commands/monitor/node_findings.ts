@@ -7,6 +7,10 @@ import type { NodeProblem } from "../../shared/node_problems.ts";
 import type { Finding } from "./finding.ts";
 import { getTableRemedy } from "../../shared/table_usage.ts";
 import { formatCommand } from "../../text/command_line.ts";
+import { formatSize } from "../../../core/text/units.ts";
+
+/** The size of a node's records below which a trim cannot relieve a full disk. */
+const TRIMMABLE_BYTES_MIN = 10e6;
 
 /** Returns the warnings for the problems of the node with this name and status. */
 export function toFindings(
@@ -41,7 +45,7 @@ function getRemedy(
     case "certificate_usable":
       return "Replace the file, or add its CA to the CA file of every node, before the agent restarts. It reloads them without a restart";
     case "low_disk":
-      return "Free space, lower --retention-bytes, or drop old records with `proglog topics trim NAME --before 7d`";
+      return getSpaceRemedy(storage, dataDirectory);
     case "low_memory":
       return "Restart it with a higher memory limit or --memory-budget; `proglog cluster usage` shows its tables and pools";
     case "saturated":
@@ -92,6 +96,21 @@ function getRemedy(
     default:
       return unreachable(kind);
   }
+}
+
+/** Returns the remedy for a nearly full disk, which depends on what fills it. */
+function getSpaceRemedy(
+  storage: GetStatusResponse["storage"],
+  dataDirectory: string,
+): string {
+  const trim =
+    "`proglog topics list` shows the largest topics, and `proglog topics trim NAME --before AGE` deletes old records";
+  if (storage === undefined) return `Free space: ${trim}`;
+  const usedBytes = Number(storage.segmentBytes + storage.localPackBytes);
+  const used = formatSize(usedBytes);
+  return usedBytes < TRIMMABLE_BYTES_MIN
+    ? `Its records take only ${used}, so delete other files from the disk of ${dataDirectory}, or enlarge it`
+    : `Its records take ${used}. Delete other files from that disk, or trim: ${trim}`;
 }
 
 /** Returns the remedy for a node that cannot use the archive at `url`. */

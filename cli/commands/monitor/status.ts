@@ -260,7 +260,10 @@ function formatOverview(
     NODE_HEADINGS,
     ...snapshot.nodes.map((node) => formatNodeRow(node, nowMs)),
   ], { width, optional: OPTIONAL_NODE_COLUMNS });
-  const [topicHeading = "", ...topicRows] = formatTopicTable(topics.slice(0, topicsMax), { nowMs, width });
+  const [topicHeading = "", ...topicRows] = formatTopicTable(
+    topics.slice(0, topicsMax),
+    { nowMs, width },
+  );
   const versions = formatVersions(snapshot);
   const lines = [formatVerdict(findings, queues), ...formatHeadlines(snapshot)];
   if (snapshot.featureLevel !== undefined) {
@@ -284,8 +287,12 @@ function formatOverview(
     })),
     { text: "" },
     // The default topic always exists, so the caller's permissions have hidden it.
-    ...(topics.length === 0 ? [{ text: NO_VISIBLE_TOPICS, color: "dim" } as const] : []),
-    ...(topicRows.length > 0 ? [{ text: topicHeading, color: "dim" } as const] : []),
+    ...(topics.length === 0
+      ? [{ text: NO_VISIBLE_TOPICS, color: "dim" } as const]
+      : []),
+    ...(topicRows.length > 0
+      ? [{ text: topicHeading, color: "dim" } as const]
+      : []),
     ...topicRows.map((text) => ({ text })),
     ...(topics.length > topicsMax
       ? [{ text: "and more: proglog topics list", color: "dim" } as const]

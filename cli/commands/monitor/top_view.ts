@@ -292,7 +292,14 @@ function formatRate(bytesPerSecond: number): string {
   return bytes === 0 ? "-" : `${formatSize(bytes)}/s`;
 }
 
-const LOG_HEADINGS = ["TOPIC", "PARTITION", "RECORDS/S", "RECORDS", "SIZE", "LAST RECORD"];
+const LOG_HEADINGS = [
+  "TOPIC",
+  "PARTITION",
+  "RECORDS/S",
+  "RECORDS",
+  "SIZE",
+  "LAST RECORD",
+];
 const NUMERIC_LOG_COLUMNS = [1, 2, 3, 4];
 const OPTIONAL_LOG_COLUMNS = ["LAST RECORD", "SIZE", "RECORDS", "PARTITION"];
 
@@ -323,9 +330,23 @@ function formatLogRows(
  * BEHIND is the age of the oldest of them, and LOSS IN is the estimated time
  * until retention deletes one of them.
  */
-const CURSOR_HEADINGS = ["READER", "TOPIC", "PARTITION", "LAG", "BEHIND", "LOSS IN", "HELD BY"];
+const CURSOR_HEADINGS = [
+  "READER",
+  "TOPIC",
+  "PARTITION",
+  "LAG",
+  "BEHIND",
+  "LOSS IN",
+  "HELD BY",
+];
 const NUMERIC_CURSOR_COLUMNS = [2, 3, 4, 5];
-const OPTIONAL_CURSOR_COLUMNS = ["HELD BY", "BEHIND", "LOSS IN", "PARTITION", "TOPIC"];
+const OPTIONAL_CURSOR_COLUMNS = [
+  "HELD BY",
+  "BEHIND",
+  "LOSS IN",
+  "PARTITION",
+  "TOPIC",
+];
 
 /** Returns a row for each cursor, largest lag first. */
 function formatCursorRows(

@@ -8,7 +8,10 @@ import type {
 } from "../../../net/client/mod.ts";
 import { formatCount } from "../../shared/queue_table.ts";
 import { printNotice } from "../../terminal/output.ts";
-import { describeNamedQueue, type NamedQueue } from "../../shared/queue_names.ts";
+import {
+  describeNamedQueue,
+  type NamedQueue,
+} from "../../shared/queue_names.ts";
 
 /** The end of the reason with which an agent before 0.9.0 skips a job in transition. */
 const TRY_AGAIN = "try again";
@@ -56,7 +59,9 @@ export function describeUnlisted(
     const { unwrittenLetters } = info;
     if (unwrittenLetters === undefined) return [];
     const jobs = formatCount(unwrittenLetters.count, "dead job");
-    return `Cannot ${action} ${jobs} of ${describeNamedQueue(info)} until the leader can store them: ${unwrittenLetters.reason}`;
+    return `Cannot ${action} ${jobs} of ${
+      describeNamedQueue(info)
+    } until the leader can store them: ${unwrittenLetters.reason}`;
   });
 }
 

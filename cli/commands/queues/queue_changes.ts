@@ -50,7 +50,10 @@ import {
   throwIfAny,
 } from "./left_jobs.ts";
 import { formatCount } from "../../shared/queue_table.ts";
-import { describeNamedQueue, describeTopicQueue } from "../../shared/queue_names.ts";
+import {
+  describeNamedQueue,
+  describeTopicQueue,
+} from "../../shared/queue_names.ts";
 
 const SKIPPED_SHOWN_MAX = 20;
 /** The time between notices while `--all` selects jobs. Old ones take milliseconds each. */

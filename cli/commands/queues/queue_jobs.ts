@@ -9,7 +9,10 @@ import { recordToJson } from "../records/record_json.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
 import { elideEnd } from "../../text/width.ts";
-import { describeNamedQueue, type NamedQueue } from "../../shared/queue_names.ts";
+import {
+  describeNamedQueue,
+  type NamedQueue,
+} from "../../shared/queue_names.ts";
 
 /** Maximum number of bytes of a value that `show` prints without --json. */
 const SHOWN_BYTES_MAX = 4_096;
@@ -171,7 +174,9 @@ export function formatJobDetails(
   const { state, attempts, dueMs, letter, record, appendTimeMs } = job;
   const { result, finishedMs } = job;
   const formatTime = (ms: number) => formatTimeAndDistance(ms, nowMs);
-  const place = job.isForeign ? "an earlier or another topic" : describeNamedQueue(info);
+  const place = job.isForeign
+    ? "an earlier or another topic"
+    : describeNamedQueue(info);
   const stackLines = job.stack?.split(/\r?\n/) ?? [];
   const rows: [string, string | false | undefined][] = [
     ["job", `${job.offset} of ${place}`],

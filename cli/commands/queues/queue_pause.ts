@@ -10,7 +10,10 @@ import {
   readSelection,
   resolveQueues,
 } from "./queue_selection.ts";
-import { describeNamedQueue, describeTopicQueue } from "../../shared/queue_names.ts";
+import {
+  describeNamedQueue,
+  describeTopicQueue,
+} from "../../shared/queue_names.ts";
 
 type Action = "pause" | "resume";
 

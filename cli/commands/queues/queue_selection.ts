@@ -16,7 +16,11 @@ import {
   withTopicWarning,
 } from "../../shared/topic_option.ts";
 import { parseWholeNumber } from "../../text/units.ts";
-import { type NamedQueue, nameQueues, toQueueArgument } from "../../shared/queue_names.ts";
+import {
+  type NamedQueue,
+  nameQueues,
+  toQueueArgument,
+} from "../../shared/queue_names.ts";
 import { toCursorName } from "../../../net/group_cursor_names.ts";
 
 /** Declares a subcommand that works on one queue of a log or a topic. */
@@ -32,7 +36,10 @@ export function defineJobCommand(
     .addOption(commandLineOnly(logOption()))
     .addOption(topicOption("the topic of the queue: all partitions"))
     .addOption(partitionOption())
-    .option("--queue <name>", "the name of the queue, or the ID of a share group (default: the topic's only queue)");
+    .option(
+      "--queue <name>",
+      "the name of the queue, or the ID of a share group (default: the topic's only queue)",
+    );
 }
 
 /** A command that `defineJobCommand` has declared. */

@@ -301,7 +301,9 @@ async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
   await withClient(options, async (client) => {
     for (const info of await resolveQueues(client, selection)) {
       const place = getPlace(info);
-      if (selection.kind === "topic" && isOneOfSeveral(place) && !options.json) {
+      if (
+        selection.kind === "topic" && isOneOfSeveral(place) && !options.json
+      ) {
         printEscaped(`${describePartition(place)}:`);
       }
       printJobs(await listJobs(client, info, query), { ...options, ...query });

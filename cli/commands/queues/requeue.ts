@@ -19,7 +19,11 @@ import { formatCount } from "../../shared/queue_table.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { formatRecordCount } from "../../text/units.ts";
 import { describeUnlisted } from "./left_jobs.ts";
-import { describeNamedQueue, type NamedQueue, nameQueues } from "../../shared/queue_names.ts";
+import {
+  describeNamedQueue,
+  type NamedQueue,
+  nameQueues,
+} from "../../shared/queue_names.ts";
 
 /** The result of requeuing. */
 export interface RequeueReport {
@@ -106,9 +110,9 @@ async function retryWithoutLetters(
   const [first] = skipped;
   if (first === undefined) return;
   report.problems.push(
-    `Cannot requeue ${
-      formatCount(skipped.length, "job")
-    } of ${describeNamedQueue(info)}; job ${first.offset}: ${first.reason}`,
+    `Cannot requeue ${formatCount(skipped.length, "job")} of ${
+      describeNamedQueue(info)
+    }; job ${first.offset}: ${first.reason}`,
   );
 }
 

@@ -51,7 +51,10 @@ import {
   parseText,
   parseWholeNumber,
 } from "../../text/units.ts";
-import { describePartition, parsePartition } from "../../../core/text/vocabulary.ts";
+import {
+  describePartition,
+  parsePartition,
+} from "../../../core/text/vocabulary.ts";
 
 /** Creates the `proglog work` command. */
 export function workCommand(): AnyCommand {

@@ -149,7 +149,11 @@ function declareConsumeCommand() {
         ).conflicts(["cursor", "group"]),
       ),
     )
-    .option("-f, --follow", "wait for new records at the end of the topic", false)
+    .option(
+      "-f, --follow",
+      "wait for new records at the end of the topic",
+      false,
+    )
     .addOption(
       valueOption(
         "-n, --count <n>",

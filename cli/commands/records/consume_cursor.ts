@@ -120,7 +120,9 @@ export async function consumeFromCursor(
     clientId: `${getHostName()}-${crypto.randomUUID().slice(0, 8)}`,
     onWaiting: (holder: string) =>
       printNotice(
-        `${holder} holds ${describeCursor(cursor)}: waiting for it to be released`,
+        `${holder} holds ${
+          describeCursor(cursor)
+        }: waiting for it to be released`,
       ),
     onLease: reportLostRecords,
   };
@@ -191,7 +193,9 @@ async function runTask(
 function uncommittedError(cursor: string, cause: ProglogError): ProglogError {
   return new ProglogError(
     cause.code,
-    `Cannot commit ${describeCursor(cursor, quoteName)}, so the next reader may repeat the last records: ${cause.message}`,
+    `Cannot commit ${
+      describeCursor(cursor, quoteName)
+    }, so the next reader may repeat the last records: ${cause.message}`,
     { details: cause.details, cause },
   );
 }
@@ -279,7 +283,9 @@ function cursorDeletedError(
   const source = `topic "${topic ?? log}"`;
   return new ProglogError(
     "not_found",
-    `Cannot continue with ${describeCursor(cursor, quoteName)}: its position or ${source} was deleted`,
+    `Cannot continue with ${
+      describeCursor(cursor, quoteName)
+    }: its position or ${source} was deleted`,
     { details: { kind: "deleted_cursor" } },
   );
 }

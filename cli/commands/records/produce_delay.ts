@@ -30,7 +30,9 @@ export async function checkDelayApplies(
   }
   for (const { queue } of ignoring) {
     printNotice(
-      `share group "${parseCursorName(queue) ?? queue}" gets the records at once, because it does not set proglog.delays.enable=true`,
+      `share group "${
+        parseCursorName(queue) ?? queue
+      }" gets the records at once, because it does not set proglog.delays.enable=true`,
     );
   }
 }

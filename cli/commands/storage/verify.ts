@@ -95,7 +95,9 @@ export function formatLostRanges(
   return [
     ...lost.map(({ log, logId, fromOffset, endOffset }) =>
       `  lost: offsets ${fromOffset} to ${endOffset - 1} of ${
-        log === "" ? `the deleted partition with ID ${logId}` : describeLogName(log)
+        log === ""
+          ? `the deleted partition with ID ${logId}`
+          : describeLogName(log)
       }`
     ),
     ...formatOmitted(lostRangeCount - lost.length, "ranges"),

@@ -22,7 +22,10 @@ import {
   formatPartitionCount,
   type View,
 } from "./topic_output.ts";
-import { parseCursorName, QUEUE_NAME_DEFAULT } from "../../../core/text/vocabulary.ts";
+import {
+  parseCursorName,
+  QUEUE_NAME_DEFAULT,
+} from "../../../core/text/vocabulary.ts";
 
 /** The number of topics that a row of the list names. Further ones are counted. */
 const NAMED_TOPICS_MAX = 3;

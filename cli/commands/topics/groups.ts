@@ -53,7 +53,13 @@ import {
   toJson,
 } from "./group_output.ts";
 import { copyOffsets } from "./copy_offsets.ts";
-import { findCursorReader, listCursorReaders, listReadersByTitle, type Reader, type ReaderFilter } from "./readers.ts";
+import {
+  findCursorReader,
+  listCursorReaders,
+  listReadersByTitle,
+  type Reader,
+  type ReaderFilter,
+} from "./readers.ts";
 import { formatConfigs } from "./topic_output.ts";
 
 /** Creates the `proglog groups` command. */
@@ -71,7 +77,8 @@ export function groupsCommand(): AnyCommand {
 
 function listCommand(): AnyCommand {
   const command = defineCommand("list", {
-    summary: "list groups, share groups, cursors and queues with their total lag",
+    summary:
+      "list groups, share groups, cursors and queues with their total lag",
     examples: ["proglog groups list --topic orders"],
   });
   return addClientOptions(addOptions(command, filterOptions()))
@@ -193,12 +200,21 @@ function resetCommand(): AnyCommand {
         const use = topic && !("by" in position) ? "creation" : undefined;
         const reader = await withClient(
           options,
-          (client) => findCursorReader(client, name, { ...values, use, acceptsTitle: true }),
+          (client) =>
+            findCursorReader(client, name, {
+              ...values,
+              use,
+              acceptsTitle: true,
+            }),
         );
         const target = reader &&
           { ...toTarget(reader), ...partition && { partitions: partition } };
         if (target) {
-          return await changeCursor(cmd, moveCursor(reader.name, position), target);
+          return await changeCursor(
+            cmd,
+            moveCursor(reader.name, position),
+            target,
+          );
         }
       }
       const request = {
@@ -276,7 +292,8 @@ function deleteCommand(): AnyCommand {
         const name = names[0]!;
         const reader = await withClient(
           options,
-          (client) => findCursorReader(client, name, { ...values, acceptsTitle: true }),
+          (client) =>
+            findCursorReader(client, name, { ...values, acceptsTitle: true }),
         );
         const change = deleteCursor(reader?.name ?? toCursorName(name));
         if (reader) return await changeCursor(cmd, change, toTarget(reader));
@@ -318,7 +335,11 @@ function kindOption() {
 /** Returns the topic and the partitions of a cursor or queue. */
 function toTarget({ kind, topics: [first] }: Reader) {
   const { topic, partitions } = first!;
-  return { topic, partitions: partitions.map(({ partition }) => partition), isQueue: kind === "queue" };
+  return {
+    topic,
+    partitions: partitions.map(({ partition }) => partition),
+    isQueue: kind === "queue",
+  };
 }
 
 function filterOptions() {

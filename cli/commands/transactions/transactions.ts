@@ -101,7 +101,16 @@ function formatTransactions(open: readonly OpenTransactionInfo[]): string[] {
     formatNames(transaction.groups, transaction.groupCount) || "-",
   ]);
   return formatTable([
-    ["ID", "OWNER", "AGE", "TIMEOUT", "RECORDS", "WITHHELD", "TOPICS", "GROUPS"],
+    [
+      "ID",
+      "OWNER",
+      "AGE",
+      "TIMEOUT",
+      "RECORDS",
+      "WITHHELD",
+      "TOPICS",
+      "GROUPS",
+    ],
     ...rows.map((cells) => cells.map(escapeInvisible)),
   ], {
     width: outputWidth(),

@@ -45,3 +45,13 @@ Deno.test("RaftEventLogger logs the leader of a joining node once it knows its n
     "info  leader changed leader=log1 leader_id=0a term=4\n",
   ]);
 });
+
+Deno.test("RaftEventLogger logs the term that a sole voter wins while it opens", () => {
+  const lines: string[] = [];
+  const write = (line: string) => lines.push(line);
+  const logger = createLogger({ level: "info", format: "text", write });
+  const log = new RaftEventLogger(logger, () => undefined);
+  log.log({ kind: "role_changed", role: "leader", term: term(3) });
+  log.log({ kind: "leader_changed", leaderId: "0a" });
+  assert.match(lines.at(-1), /leader changed .* term=3/);
+});

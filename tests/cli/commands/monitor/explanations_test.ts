@@ -424,3 +424,47 @@ Deno.test("explain() reports an election that has no winner yet", () => {
   const recovery = [110, "b", "leader changed", { leader: "a", term: 1 }];
   assert.deepEqual(explainLines([...outage, recovery]), []);
 });
+
+Deno.test("explain() does not take an event without a term for another election", () => {
+  const events = [
+    {
+      timeMs: 0,
+      node: "a",
+      message: "leader changed",
+      fields: { leader: "a" },
+    },
+    {
+      timeMs: 9,
+      node: "b",
+      message: "leader changed",
+      fields: { leader: "a", term: 3 },
+    },
+  ];
+  assert.deepEqual(
+    explain({ events, startedMs: new Map([["a", -1], ["b", 5]]) }),
+    [],
+  );
+});
+
+Deno.test("explain() names the user who deleted a topic", () => {
+  const fields = {
+    act: "Logs.Delete",
+    name: "orders",
+    subject: "ops",
+    address: "10.0.0.1:1",
+  };
+  const events = ["done", "NOT_FOUND"].map((outcome) => (
+    {
+      timeMs: 0,
+      node: "a",
+      message: "an operator's call",
+      fields: { ...fields, outcome },
+    }
+  ));
+  assert.deepEqual(
+    explain({ events, startedMs: new Map() }).map((it) =>
+      `${it.incident}: ${it.cause}`
+    ),
+    ["topic orders was deleted: ops requested it from 10.0.0.1:1"],
+  );
+});

@@ -70,6 +70,23 @@ Deno.test("findProblems() lists a wrong clock first, without the expiries that i
   assert.match(header.text, /^b: its clock is 45 d.* ahead.*; 1 more problem$/);
 });
 
+Deno.test("findProblems() reports a full disk once, with a remedy for what fills it", () => {
+  const judgeFull = (segmentBytes: bigint) =>
+    judge({
+      diskFreeBytes: 1n,
+      failedChecks: [{
+        name: "disk_writable",
+        problem: "Cannot append: the disk is full",
+      }],
+      storage: { segmentBytes },
+    }).findings.filter(({ node }) => node === "a");
+  const [foreign, ...others] = judgeFull(1_000n);
+  assert.deepEqual(others, []);
+  assert.equal(foreign.problem, "appends are rejected: the disk is full");
+  assert.match(foreign.remedy, /only 1.0 kB, so delete other files/);
+  assert.match(judgeFull(10n ** 10n)[0].remedy, /10.0 GB.*topics trim/);
+});
+
 const FOLLOWER = {
   storage: { archive: { url: "file:///mnt/a" }, accessError: "read-only" },
 };

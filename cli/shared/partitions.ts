@@ -51,8 +51,7 @@ async function countPartitions(
 
 /** Reports whether an error means that the nodes are too old to support topics. */
 export function lacksTopics(error: unknown): boolean {
-  return isProglogError(error) &&
-    ["older_agent", "older_leader"].includes(`${error.details.kind}`);
+  return isProglogError(error) && error.details.kind === "older_agent";
 }
 
 /** Returns the partition of a log that the cluster has described. */

@@ -100,7 +100,7 @@ function parseStreamName(path: string): string {
     if (RESERVED_NAME.test(name)) {
       throw new HttpError(
         501,
-        "proglog does not support subscriptions: follow a stream with live=sse, or share its records through a cursor",
+        "Subscriptions are not supported: follow a stream with live=sse, or share its records through a cursor",
       );
     }
     if (isLogName(name)) return name;

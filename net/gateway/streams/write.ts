@@ -52,7 +52,7 @@ export async function createStream(
   if (head.headers.some(([name]) => name.startsWith("stream-fork"))) {
     throw new HttpError(
       501,
-      "proglog does not support forks, because topics cannot share records. Read the stream and append its messages to a new one",
+      "Forks are not supported, because topics cannot share records. Read the stream and append its messages to a new one",
     );
   }
   const settings = parseSettings(head);

@@ -97,14 +97,14 @@ Deno.test("HTTP streams", async (t) => {
           const headers = { ...TEXT, "stream-forked-from": "/v1/stream/a" };
           const fork = await send("PUT", "fork", { headers });
           assert.equal(fork.status, 501);
-          assert.match(fork.text, /does not support forks/);
+          assert.match(fork.text, /Forks are not supported/);
           assert.equal((await send("HEAD", "fork")).status, 404);
           const subscription = await send("PUT", "__ds/subscriptions/s1", {
             headers: JSON_TYPE,
             body: "{}",
           });
           assert.equal(subscription.status, 501);
-          assert.match(subscription.text, /does not support subscriptions/);
+          assert.match(subscription.text, /Subscriptions are not supported/);
         },
       );
 

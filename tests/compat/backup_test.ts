@@ -307,7 +307,7 @@ async function checkSelection(
   assert.equal(takeAll!.code, 1);
   assert.match(
     takeAll!.stderr,
-    /Cannot back up log "users" with this client: compaction or an abort has left gaps .* use version 0\.5\.0 or later/,
+    /Cannot back up topic "users" with this client: compaction or an abort has left gaps .* use version 0\.5\.0 or later/,
   );
   assert.equal(existsSync(all), false);
 }

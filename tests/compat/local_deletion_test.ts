@@ -50,7 +50,7 @@ async function run(workspace: Workspace, disk: string) {
 
   await until("health names the missing records", async () => {
     const { stdout } = await workspace.run(["health", ...address]);
-    return /offsets 0 to \d+ of log "default" are not on this node/.test(
+    return /offsets 0 to \d+ of topic "default" are not on this node/.test(
       stdout,
     );
   });

@@ -63,7 +63,7 @@ testWithEachRelease(
       assert.equal(takeAll.code, 1);
       assert.match(
         takeAll.stderr,
-        /"kafka" with this client: the log has Kafka transactions/,
+        /"kafka" with this client: it has Kafka transactions/,
       );
       assert.equal(existsSync(all), false);
     }

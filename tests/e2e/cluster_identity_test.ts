@@ -30,7 +30,7 @@ Deno.test("a node that loses its disk or its log never forms a second cluster", 
     await wipe(cluster, first);
     const stray = await cluster.launch(first);
     await stray.untilLogged("this node has stopped serving");
-    assert.match(stray.log, /the older cluster \w+ expects its member/);
+    assert.match(stray.log, /the older cluster \w+ expects its node/);
     assert.equal(await cluster.run("produce", "rec3"), "3\n");
     const all = "rec0\nrec1\nrec2\nrec3\n";
     assert.equal(await cluster.run("consume"), all);

@@ -227,7 +227,8 @@ Deno.test("common mistakes produce an actionable error and the right exit code",
         name: "unknown log",
         args: ["consume", "--log", "orders", ...address],
         code: 1,
-        expected: /There is no log "orders"\. .*`proglog topics create .*NAME`/,
+        expected:
+          /There is no topic "orders"\. .*`proglog topics create .*NAME`/,
       },
       {
         name: "bad JSON input",
@@ -334,7 +335,7 @@ Deno.test("trim deletes old segments and reports the new lowest offset", async (
     assert.ok(removed > 64 * 1024, `only ${removed} bytes were removed`);
     const gone = await run("consume", "--offset", "0");
     assert.equal(gone.code, 1);
-    assert.match(gone.stderr, new RegExp(`the log has ${lowest} to 199`));
+    assert.match(gone.stderr, new RegExp(`the partition has ${lowest} to 199`));
     const kept = await run("consume", "--offset", "earliest");
     assert.equal(kept.stdout.split("\n").length - 1, 200 - lowest);
     assert.match(

@@ -7,7 +7,7 @@ import {
   RENEWAL_REMEDY,
   SETUP_REMEDY,
 } from "../../terminal/certificate_remedies.ts";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { parseEndpoint } from "../../../core/address.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import {
@@ -113,7 +113,7 @@ export async function checkDisk(directory: string): Promise<Diagnosis> {
   }
   const [medianMs = 0, p90Ms = 0, maxMs = 0] = computePercentiles(durationsMs);
   return {
-    observation: `a sync in ${directory} takes ${
+    observation: `on this machine, a sync in ${resolve(directory)} takes ${
       medianMs.toFixed(1)
     } ms (maximum ${maxMs.toFixed(1)} ms)`,
     // Judge by the 90th percentile: any shared disk has an occasional slow

@@ -8,6 +8,6 @@ export const event: Event = {
     forEach(cells, async ({ log, activity }) => {
       const renaming = admin.logs.rename(log, `${log}-moved`);
       if (activity.topic === undefined) await renaming;
-      else await assert.rejects(renaming, /partitions of topic/);
+      else await assert.rejects(renaming, /only partition \d+ of topic/);
     }),
 };

@@ -30,7 +30,7 @@ Deno.test("no command silently loses the jobs in a store", async (t) => {
       ]
     ) {
       const output = await run(cluster, `${line} --dry-run`);
-      assert.match(output, RegExp(`include ${count} in a queue's store`), line);
+      assert.match(output, RegExp(`include ${count} waiting on disk`), line);
     }
   });
 

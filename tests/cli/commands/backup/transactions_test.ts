@@ -133,7 +133,7 @@ Deno.test("a backup fails if compaction replaces its records with parts of later
   await first.send({ topic: "a" }, ["k2"], { key: "k" });
   await assert.rejects(
     backUp(() => first.commit().then(() => run("storage", "pack"))),
-    /log "a" was compacted after the backup began/,
+    /compaction changed topic "a" after the backup began/,
   );
   const appends = [{ log: "b", records: [{ key: "k", value: "v" }] }];
   await cluster.client.transact({ appends });
@@ -141,7 +141,7 @@ Deno.test("a backup fails if compaction replaces its records with parts of later
     backUp(() =>
       cluster.client.transact({ appends }).then(() => run("storage", "pack"))
     ),
-    /log "b" was compacted after the backup began/,
+    /compaction changed topic "b" after the backup began/,
   );
   assert.equal((await backUp(() => run("storage", "pack"))).recordCount, 2);
 });

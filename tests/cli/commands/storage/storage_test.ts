@@ -262,7 +262,7 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
   const acceptLoss = (...args: string[]) =>
     cluster.run(["storage", "accept-loss", ...args]);
   await cluster.client.produce("d", { log: "orders" });
-  assert.match((await acceptLoss("--log", "order")).err, /no log "order"/);
+  assert.match((await acceptLoss("--log", "order")).err, /no topic "order"/);
   assert.match((await acceptLoss("--log", "")).err, /log.* empty/);
   assert.equal(
     (await acceptLoss("--log", "default")).out,

@@ -90,7 +90,7 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
         await expect("groups describe g2", /no consumer group/, { code: 1 });
         await expect(
           "groups reset g2 --from g",
-          /creates the group.*access grant SUBJECT/,
+          /creates the group.*access grant USER/,
         );
         assert.deepEqual(await readOffsets("g2"), [2, 2]);
         await expect(

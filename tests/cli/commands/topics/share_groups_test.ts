@@ -169,7 +169,7 @@ Deno.test("a share group is a work queue", async (t) => {
     const line = "produce --topic prompt --delay 1h x";
     const { code, err } = await cluster.run(line.split(" "));
     assert.equal(code, 1);
-    assert.match(err, /"kafka\/prompt" .* ignores delays/);
+    assert.match(err, /share group "prompt" ignores delays/);
     assert.deepEqual(await cluster.values("prompt"), []);
     await client.queue("prompt").open();
     assert.match((await run(line)).err, /gets the records at once/);

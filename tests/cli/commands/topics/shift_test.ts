@@ -39,8 +39,16 @@ Deno.test("reset --by moves relative to the committed offset", async (t) => {
         ["--by +1", 11],
         ["--by -3", 8],
         ["--by 5 --dry-run", 8],
-        ["--by 99", 50, "offset 107 is clamped to 50: the end of log t"],
-        ["--by -99", 2, "offset -49 is clamped to 2: the start of log t"],
+        [
+          "--by 99",
+          50,
+          "offset 107 is clamped to 50: the end of partition 0 of topic t",
+        ],
+        [
+          "--by -99",
+          2,
+          "offset -49 is clamped to 2: the start of partition 0 of topic t",
+        ],
       ];
       for (const [options, offset, remark] of cases) {
         const { code, out, err } = await run(`${command} ${options}`);
@@ -108,7 +116,7 @@ Deno.test("reset --by moves relative to the committed offset", async (t) => {
 
   await t.step("a queue and a group with members are rejected", async () => {
     await client.queues.put({ log: "t", queue: "q" });
-    assert.match((await run("cursors reset q -t t --by 1")).err, /work queue/);
+    assert.match((await run("cursors reset q -t t --by 1")).err, /as a cursor/);
     await group.join("t");
     assert.match((await run("groups reset g --by 1")).err, /it has members/);
   });

@@ -92,6 +92,8 @@ import { formatRecordCount, parseWholeNumber } from "../../text/units.ts";
 import { avoidDeniedTrims } from "./untrimmed_restore.ts";
 import { describeNamedQueue } from "../../shared/queue_names.ts";
 import { parsePartition } from "../../../core/text/vocabulary.ts";
+import { describeReaders } from "./restore_readers.ts";
+import { formatNames } from "../../text/names.ts";
 
 const ARCHIVE_HEADING = "Options for an archive:";
 const ACCESS_KEPT =
@@ -488,6 +490,12 @@ async function restoreSelected(
     const outcome = isDryRun ? "can be restored" : "restored";
     printEscaped(
       `${name}: ${outcome}, ${formatRecordCount(count)}`,
+    );
+    const logs = partitions.map(({ log }) => log);
+    const readers = describeReaders(contents.sections, logs, name);
+    if (readers.length === 0) continue;
+    printNotice(
+      `${name} has the positions of ${formatNames(readers, readers.length)}`,
     );
   }
   if (report !== undefined) printLine(ACCESS_KEPT);

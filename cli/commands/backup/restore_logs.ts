@@ -58,7 +58,7 @@ import {
   type BackupLog,
   readBackupRecords,
 } from "./read_backup.ts";
-import type { OffsetRange } from "../../../core/pack/run.ts";
+import { restoreReaders } from "./restore_readers.ts";
 import { restoreQueueLimits, restoreQueues } from "./restore_queues.ts";
 import type { LedgerSummary } from "./read_ledger.ts";
 import { restoreJobEntries, restoreSchedules } from "./restore_ledger.ts";
@@ -289,7 +289,11 @@ export async function restoreLogs(
       fromOffset,
       endOffset: endOffsets.get(selection.log.id) ?? fromOffset,
     };
-    await restoreCursors(options, selection, range);
+    await restoreReaders(client, {
+      ...selection,
+      sections: contents.sections,
+      range,
+    });
     if (selection.omitsQueues) continue;
     const letters = findLetterSelection(options, selection);
     await restoreQueues(client, {
@@ -520,32 +524,6 @@ async function restoreTopic(
   if (partitionCount === 1 && topic.configs.size === 0) return;
   const configs = Object.fromEntries(topic.configs);
   await client.logs.adoptTopic({ name, partitionCount, configs });
-}
-
-async function restoreCursors(
-  { client, contents }: RestoreContext,
-  { log, name, omitsQueues }: LogSelection,
-  { fromOffset, endOffset }: OffsetRange,
-): Promise<void> {
-  for (const cursor of contents.sections.cursors.values()) {
-    if (cursor.logId !== log.id) continue;
-    // A queue reports the jobs before its start as skipped, so it starts where the
-    // original did. Its progress is imported later.
-    const queue = omitsQueues
-      ? undefined
-      : contents.sections.queues.get(cursor);
-    // The cursor of a Kafka consumer group can be past the end of its log.
-    const offset = Math.min(
-      queue?.store.startOffset ?? cursor.offset,
-      endOffset,
-    );
-    await client.cursors.put({
-      log: name,
-      cursor: cursor.name,
-      offset: Math.max(offset, fromOffset),
-      holdBytesMax: cursor.holdBytesMax,
-    });
-  }
 }
 
 /**

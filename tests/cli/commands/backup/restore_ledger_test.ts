@@ -60,6 +60,32 @@ Deno.test("readJobEntries() divides a ledger into small shards, and omits no ent
   assert.ok(shards.every(({ size }) => size < keys.length / 3));
 });
 
+Deno.test("restore --topic gives a group its offsets and its lag back", async () => {
+  await using cluster = await TestCluster.start();
+  const file = `${cluster.directory}/f`;
+  await run(cluster, "topics create t --partitions 2");
+  await cluster.create("other", "x");
+  for (const log of ["t", "t/1"]) {
+    await cluster.client.produce(["a", "b", "c"], { log });
+  }
+  await run(cluster, "groups reset g --topic t --to 1 --yes");
+  await run(cluster, "consume --topic other --group g -n 1");
+  await run(cluster, `backup take ${file}`);
+  await run(cluster, "topics delete t --yes");
+  const { err } = await cluster.run([
+    "backup",
+    "restore",
+    file,
+    "--topic",
+    "t",
+  ]);
+  assert.match(err, /t has the positions of group g/);
+  const { topics } = await cluster.client.groups.describe("g");
+  const { partitions, lag } = topics.find(({ topic }) => topic === "t");
+  assert.deepEqual(partitions.map((it) => it.committedOffset), [1, 1]);
+  assert.equal(lag.records, 4);
+});
+
 Deno.test("restore --topic keeps an offset that is too high to reserve one by one", async () => {
   await using cluster = await TestCluster.start();
   const { client } = cluster;

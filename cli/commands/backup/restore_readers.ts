@@ -1,0 +1,104 @@
+/** Restores the positions of the groups, cursors and queues of a restored log. */
+import type { CursorState } from "../../../core/cluster/cursors/cursors.ts";
+import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
+import type { Sections } from "../../../core/cluster/sections.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import type { OffsetRange } from "../../../core/pack/run.ts";
+import {
+  describeCursor,
+  describeQueue,
+  parsePartition,
+} from "../../../core/text/vocabulary.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import type { BackupLog } from "./read_backup.ts";
+
+/** A log in a backup, and its restored copy. */
+export interface ReaderRestore {
+  readonly sections: Sections;
+  readonly log: BackupLog;
+  /** The name of the copy. */
+  readonly name: string;
+  /** The offsets of the copy. */
+  readonly range: OffsetRange;
+  /** Whether the queues are restored as plain cursors. */
+  readonly omitsQueues?: boolean;
+}
+
+/** Gives each reader of a log its position in the copy. */
+export async function restoreReaders(
+  client: ProglogClient,
+  restore: ReaderRestore,
+): Promise<void> {
+  const { sections, log, name, range, omitsQueues } = restore;
+  for (const cursor of sections.cursors.values()) {
+    if (cursor.logId !== log.id) continue;
+    // A queue reports the jobs before its start as skipped, so it starts where the
+    // original did. Its progress is imported later.
+    const queue = omitsQueues ? undefined : sections.queues.get(cursor);
+    // The cursor of a Kafka consumer group can be past the end of its log.
+    const offset = Math.max(
+      Math.min(queue?.store.startOffset ?? cursor.offset, range.endOffset),
+      range.fromOffset,
+    );
+    if (await importOffset(client, restore, { ...cursor, offset })) continue;
+    const { holdBytesMax } = cursor;
+    await client.cursors.put({
+      log: name,
+      cursor: cursor.name,
+      offset,
+      holdBytesMax,
+    });
+  }
+}
+
+/**
+ * Stores the position of a cursor as the offset of its group, so that the group's listing
+ * and lag include it. Resolves to false if the cursor has no group, or if the cluster
+ * refuses. The group then adopts a plain cursor with its first commit.
+ */
+async function importOffset(
+  client: ProglogClient,
+  { sections: { consumerGroups }, name }: ReaderRestore,
+  cursor: Pick<CursorState, "name" | "logId" | "holdBytesMax"> & {
+    readonly offset: number;
+  },
+): Promise<boolean> {
+  const group = consumerGroups.findByCursorName(cursor.name);
+  const committed = group && consumerGroups.getOffset(group.id, cursor.logId);
+  // An import cannot set a hold on retention.
+  if (!committed || committed.offset < 0 || cursor.holdBytesMax) return false;
+  const offsets = [{
+    ...parsePartition(name),
+    offset: BigInt(cursor.offset),
+    metadata: committed.metadata,
+    expectLogId: (await client.logs.describe(name)).id,
+  }];
+  try {
+    const { results: [result] } = await client.groups.importOffsets({
+      groups: [{ name: group.id, offsets }],
+    });
+    // Below feature level 15, an import skips a group that is in use.
+    return result?.error === "" && !result.isMoved[0] &&
+      (!result.isUsed || result.isMoved.length > 0);
+  } catch (error) {
+    if (isProglogError(error) && error.outcome !== "unknown") return false;
+    throw error;
+  }
+}
+
+/** Describes the readers of some logs in a backup, such as "group billing", without duplicates. */
+export function describeReaders(
+  { cursors, queues }: Sections,
+  logs: readonly BackupLog[],
+  topic: string,
+): string[] {
+  const ids = new Set(logs.map(({ id }) => id));
+  const readers = [...cursors.values()]
+    .filter((cursor) => ids.has(cursor.logId) && !isInternalCursor(cursor))
+    .map((cursor) =>
+      queues.get(cursor) === undefined
+        ? describeCursor(cursor.name)
+        : describeQueue({ topic, partition: 0 }, cursor.name)
+    );
+  return [...new Set(readers)];
+}

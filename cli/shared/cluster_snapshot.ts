@@ -18,7 +18,7 @@ import {
 import {
   type ErrorCode,
   isProglogError,
-  type ProglogError,
+  ProglogError,
 } from "../../core/errors.ts";
 import { majority } from "../../core/raft/quorum.ts";
 import { pause } from "../terminal/lines.ts";
@@ -429,4 +429,26 @@ function listKnownNodes(
 function toNodeRole(replica: ReplicaStatus | undefined) {
   if (replica === undefined) return "joining";
   return replica.role === "learner" ? "learner" : "voter";
+}
+
+/** Returns the node with a name or an ID. Throws `not_found` or `unavailable`. */
+export function findReachableNode(
+  { nodes }: ClusterSnapshot,
+  nameOrId: string,
+): NodeSnapshot & { readonly status: GetStatusResponse } {
+  const node = nodes.find(({ name, id }) =>
+    name === nameOrId || id === nameOrId
+  );
+  if (node === undefined) {
+    throw new ProglogError(
+      "not_found",
+      `There is no node "${nameOrId}" in the cluster`,
+    );
+  }
+  const { name, address, status } = node;
+  if (status !== undefined) return { ...node, status };
+  throw new ProglogError(
+    "unavailable",
+    `The node ${name} is unreachable at ${address}`,
+  );
 }

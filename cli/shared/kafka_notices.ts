@@ -1,5 +1,5 @@
 /**
- * Describes Kafka listeners, waiting clients, and nodes that disagree on --kafka-defaults,
+ * Describes Kafka listeners, waiting clients, open transactions, and nodes that disagree on --kafka-defaults,
  * for `proglog status` and the console. These notices do not affect the cluster's status:
  * any client can cause a wait, and nodes disagree during a rolling restart.
  */
@@ -9,6 +9,14 @@ import {
   getWaitRemedy,
   type KafkaWait,
 } from "../../core/text/kafka_waits.ts";
+import {
+  describeOpenTransaction,
+  isOverdue,
+  type OpenTransaction,
+} from "./node_problems.ts";
+
+/** The age from which a transaction that withholds records is mentioned. */
+const TRANSACTION_NOTICE_AGE_MS = 10_000;
 
 /** The fields of the message KafkaStatus. */
 interface KafkaStatus {
@@ -26,7 +34,12 @@ interface KafkaStatus {
 interface NodeReport {
   readonly status:
     | Readonly<
-      { nodeName: string; tls: boolean; kafka?: KafkaStatus | undefined }
+      {
+        nodeName: string;
+        tls: boolean;
+        kafka?: KafkaStatus | undefined;
+        oldestTransaction?: OpenTransaction | undefined;
+      }
     >
     | undefined;
 }
@@ -43,6 +56,27 @@ export function listKafkaNotices(nodes: readonly NodeReport[]): string[] {
     ...describeListeners(nodes),
     ...describeDisagreement(brokers),
     ...describeWaits(brokers),
+    ...nodes.flatMap(({ status }) =>
+      describeWithholding(status?.oldestTransaction)
+    ),
+  ];
+}
+
+/**
+ * Describes a transaction that stops readers, but is not yet a problem of the cluster:
+ * applications such as Flink keep one open between two checkpoints.
+ */
+function describeWithholding(
+  transaction: OpenTransaction | undefined,
+): string[] {
+  if (
+    transaction === undefined || isOverdue(transaction) ||
+    Number(transaction.ageMs) < TRANSACTION_NOTICE_AGE_MS ||
+    Number(transaction.withheldRecords) === 0
+  ) return [];
+  const { summary, detail } = describeOpenTransaction(transaction);
+  return [
+    `${summary}: ${detail}. If its producer is not running, see \`proglog cluster transactions\``,
   ];
 }
 

@@ -31,6 +31,8 @@ const TRANSACTION_AGE_MAX_MS = 5 * 60_000;
 
 /** The status of a node, as a protobuf message or in its JSON form. */
 type Status = GetStatusResponse | Json<GetStatusResponse>;
+/** The oldest open transaction, which the leader reports. */
+export type OpenTransaction = NonNullable<Status["oldestTransaction"]>;
 type StorageStatus = NonNullable<Status["storage"]>;
 
 /** A problem of a node that needs the attention of an operator. */
@@ -87,6 +89,8 @@ export function* checkNodeStatus(
     yield {
       ...describeFailedCheck(name),
       ...(isFull && { kind: "low_disk" }),
+      ...(name === "disk_writable" && isFollower(status) &&
+        { summary: "would reject appends as the leader" }),
       detail: problem.replace(/^Cannot append: /, ""),
     };
   }
@@ -117,8 +121,9 @@ export function* checkNodeStatus(
       detail: "a paused topic keeps its records, and grows without limit",
     };
   }
-  if (status.oldestTransaction?.id !== fillingId) {
-    yield* checkTransaction(status);
+  const oldest = status.oldestTransaction;
+  if (oldest && oldest.id !== fillingId && isOverdue(oldest)) {
+    yield describeOpenTransaction(oldest);
   }
   yield* listTables([{ status }]).filter(isNearLimit).map(describeFullTable);
 }
@@ -129,7 +134,28 @@ function formatLogNames(logs: readonly string[], count: number): string {
   return formatNames(names, count);
 }
 
-function rejectsAppends(
+function isFollower({ logs }: Status): boolean {
+  return logs[0]?.raft?.isLeader === false;
+}
+
+/**
+ * Returns the number of voters that can fail before only those with a full disk are left.
+ * A follower with a full disk still replicates, but as the leader it rejects appends.
+ */
+export function countSpareLeaders(
+  voters: readonly {
+    readonly status: Pick<Status, "failedChecks"> | undefined;
+  }[],
+): number {
+  const reachable = voters.flatMap(({ status }) => status ?? []);
+  const fullCount = reachable.filter(rejectsAppends).length;
+  return fullCount === 0
+    ? Infinity
+    : Math.max(0, reachable.length - fullCount - 1);
+}
+
+/** Reports whether a node's disk is too full for it to accept appends. */
+export function rejectsAppends(
   { failedChecks }: Pick<Status, "failedChecks">,
 ): boolean {
   return failedChecks.some(({ name }) => name === "disk_writable");
@@ -232,13 +258,17 @@ function describeFillingTransaction(
   };
 }
 
-function* checkTransaction(
-  { oldestTransaction }: Status,
-): Iterable<NodeProblem> {
-  if (oldestTransaction === undefined) return;
+/** Reports whether a transaction has been open long enough to be a problem. */
+export function isOverdue({ ageMs }: OpenTransaction): boolean {
+  return Number(ageMs) > TRANSACTION_AGE_MAX_MS;
+}
+
+/** Describes an open transaction, and what it delays. */
+export function describeOpenTransaction(
+  oldestTransaction: OpenTransaction,
+): NodeProblem {
   const { id, owner, logs, logCount, groups, groupCount } = oldestTransaction;
   const ageMs = Number(oldestTransaction.ageMs);
-  if (ageMs <= TRANSACTION_AGE_MAX_MS) return;
   const withheld = Number(oldestTransaction.withheldRecords);
   const effects = [
     withheld > 0 &&
@@ -250,7 +280,7 @@ function* checkTransaction(
     (Number(oldestTransaction.records) > 0 || groupCount === 0) &&
     "delays packing",
   ];
-  yield {
+  return {
     kind: "open_transaction",
     transaction: id,
     summary: `transaction ${quoteName(id)} of ${
@@ -281,6 +311,8 @@ function describeFailedCheck(name: string): NodeProblem {
         kind: "disk_writable",
         summary: "appends are rejected",
       };
+    case "not_draining":
+      return { kind: "failed_check", summary: "is out of service" };
     case "access_current":
       return {
         kind: "access_current",

@@ -16,6 +16,8 @@ import { ARCHIVE_REMEDIES } from "./archive_remedies.ts";
 
 const MISSING_TOPIC_HINT =
   "List the topics with `proglog topics`, or create it with `proglog topics create NAME`";
+const MISSING_CONFIG_HINT =
+  "Correct --config-file. A new or reinstalled machine gets the file from an invitation: run `proglog invite node HOST` on the machine that has ca-key.pem";
 const MISSING_ACL_HINT =
   "With your own CA, run `proglog certs init` with an empty CONFIG_DIR, and copy its model.conf and policy.csv. All nodes also need the same gossip.key";
 const RESEND_HINT =
@@ -49,6 +51,9 @@ export function findHint(error: ProglogError, commandName = ""): string {
   const isAclMissing = error.code === "not_found" &&
     error.details.kind === "acl";
   if (commandName === "agent" && isAclMissing) return MISSING_ACL_HINT;
+  const isConfigMissing = error.code === "not_found" &&
+    error.details.kind === "config";
+  if (commandName === "agent" && isConfigMissing) return MISSING_CONFIG_HINT;
   if (error.code === "corrupt" && "pack" in error.details) {
     return "`proglog backup status` shows the damaged packs, and what to do";
   }
@@ -347,7 +352,7 @@ const HINTS_BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
   deadline_exceeded:
     "Try again, raise --timeout, or check the cluster with `proglog status`",
   disk_full:
-    "Free space on that disk or raise its quota, lower --retention-bytes, or drop old records with `proglog topics trim NAME --before 7d`",
+    "Free space on that disk, or raise its quota. For a node's disk, `proglog doctor` names the node, and says whether `proglog topics trim` helps",
   disk_failed: "Check the disk and the permissions of the directory",
   fenced: "Run the command again: it resumes from the cursor",
   invalid_argument: "",

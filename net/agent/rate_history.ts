@@ -18,7 +18,7 @@ export const SAMPLES_MAX = 360;
 
 /** The dependencies of a `RateHistory`. */
 export interface RateHistoryOptions {
-  readonly clock: Pick<Clock, "wallMs">;
+  readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** Returns the replica's counters, or undefined until the replica is open. */
   readonly measures: () => LogMeasures | undefined;
@@ -68,7 +68,11 @@ export class RateHistory implements Part {
   #takeSample(): void {
     const measures = this.#options.measures();
     if (measures === undefined) return;
-    const current = snapshotCounters(measures, this.#options.clock.wallMs());
+    const current = snapshotCounters(measures, this.#options.clock);
+    // Samples from the future were taken while the clock was ahead.
+    while ((this.#samples.at(-1)?.timeMs ?? 0) > current.timeMs) {
+      this.#samples.pop();
+    }
     if (this.#previousCounters !== undefined) {
       this.#samples.push(computeSample(this.#previousCounters, current));
       if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
@@ -80,6 +84,7 @@ export class RateHistory implements Part {
 /** A snapshot of the cumulative counters. */
 interface Counters {
   readonly timeMs: number;
+  readonly monotonicMs: number;
   readonly records: number;
   readonly writtenBytes: number;
   readonly readBytes: number;
@@ -89,13 +94,14 @@ interface Counters {
 
 type HistogramSnapshot = Pick<Histogram, "bounds" | "counts">;
 
-function snapshotCounters(measures: LogMeasures, timeMs: number): Counters {
+function snapshotCounters(measures: LogMeasures, clock: Clock): Counters {
   const copyHistogram = ({ bounds, counts }: Histogram) => ({
     bounds,
     counts: [...counts],
   });
   return {
-    timeMs,
+    timeMs: clock.wallMs(),
+    monotonicMs: clock.monotonicMs(),
     records: measures.batchRecords.sum,
     writtenBytes: measures.writtenBytes,
     readBytes: measures.readBytes,
@@ -109,7 +115,10 @@ function computeSample(previous: Counters, current: Counters): RateSample {
   const syncs = computeLatency(previous.syncs, current.syncs);
   return {
     timeMs: current.timeMs,
-    intervalMs: Math.max(1, current.timeMs - previous.timeMs),
+    intervalMs: Math.max(
+      1,
+      Math.round(current.monotonicMs - previous.monotonicMs),
+    ),
     proposedRecords: current.records - previous.records,
     writtenBytes: current.writtenBytes - previous.writtenBytes,
     readBytes: current.readBytes - previous.readBytes,

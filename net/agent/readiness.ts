@@ -303,7 +303,7 @@ export class Readiness implements Part {
   #describeDrain(): string | undefined {
     if (this.#phase === "stopping") return "the agent is stopping";
     return this.#options.isDraining()
-      ? "the node is drained; run `proglog cluster drain --end` to resume"
+      ? `the node is drained; run \`proglog cluster drain ${this.#options.nodeName} --end\` to resume`
       : undefined;
   }
 

@@ -80,6 +80,8 @@ export interface GroupLag {
   readonly timeToLossMs: number | undefined;
   /** The number of records that were deleted before they were processed. */
   readonly lostRecords: number;
+  /** The number of further records that an open transaction withholds, if there are any. */
+  readonly withheldRecords?: number;
 }
 
 /** The progress of a group in one topic. */
@@ -514,6 +516,8 @@ function toLag(lag: WireLag | undefined): GroupLag {
     ageMs: Number(lag?.ageMs ?? 0),
     timeToLossMs: toOptionalNumber(lag?.timeToLossMs),
     lostRecords: Number(lag?.lostRecords ?? 0),
+    ...(lag && lag.withheldRecords > 0 &&
+      { withheldRecords: Number(lag.withheldRecords) }),
   };
 }
 

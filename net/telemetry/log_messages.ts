@@ -35,6 +35,8 @@ export const LOG_MESSAGES = {
   notReady: "not ready",
   checksFailing: "checks fail, and calls are served",
   ready: "ready",
+  clockJumped:
+    "the clock jumped ahead: retention by age ignores the jump for a day",
   adminCall: "an operator's call",
   denied: "denied a call",
 } as const;

@@ -52,7 +52,10 @@ testWith(
         );
         assert.doesNotMatch(log, /write_failed|ENOSPC/);
         const health = await workspace.run(["health", ...address]);
-        assert.match(health.stdout, /appends are rejected: .* are kept free/);
+        assert.match(
+          health.stdout,
+          /would reject appends as the leader: .* are kept free/,
+        );
 
         await Deno.remove(`${disk}/ballast`);
         await until(

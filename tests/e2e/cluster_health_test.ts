@@ -103,7 +103,7 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
           assert.notEqual(await cluster.leader(), name);
           const { code, stdout } = await workspace.run(["health", ...address]);
           assert.equal(code, 3, "a drained node must be reported as degraded");
-          assert.match(stdout, /not_draining/);
+          assert.match(stdout, /is out of service/);
           await cluster.agent(name).stop("SIGTERM");
           await cluster.launch(name);
           await cluster.untilVoters(cluster.names);

@@ -57,7 +57,10 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
   assert.equal(tooMuch.code, 1);
   assert.match(tooMuch.stderr, /No space|disk is full|ENOSPC/i);
   const status = await run(["status"]);
-  assert.match(status.stdout, /^needs attention: [^]*appends are rejected/);
+  assert.match(
+    status.stdout,
+    /^needs attention: writes fail[^]*appends are rejected/,
+  );
   const doctor = await run(["doctor", "--dir", disk]);
   assert.equal(doctor.code, 3, doctor.stderr);
   assert.match(

@@ -2,11 +2,17 @@
  * The `proglog cluster` commands that change the role of a node:
  * `transfer-leader`, `drain`, `remove` and `leave`.
  */
-import { ProglogError } from "../../../core/errors.ts";
+import { TAG_DISK } from "../../../net/agent/unfit_leader.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { AnyCommand } from "../../options/commander.ts";
+import {
+  findReachableNode,
+  takeClusterSnapshot,
+} from "../../shared/cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
+  type ClientOptions,
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
@@ -47,11 +53,23 @@ export function transferLeaderCommand(): AnyCommand {
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
       const { to, log } = cmd.opts();
-      const leader = await withClient(
-        options,
-        (client) =>
-          client.transferLeader({ log, ...(to !== undefined && { to }) }),
-      );
+      const leader = await withClient(options, async (client) => {
+        const members = await client.members().catch((error) => {
+          if (isProglogError(error, "permission_denied")) return [];
+          throw error;
+        });
+        const leader = await client.transferLeader({
+          log,
+          ...(to !== undefined && { to }),
+        });
+        const member = members.find(({ name }) => name === leader.leaderName);
+        if (member?.tags[TAG_DISK] === "low") {
+          printNotice(
+            `the disk of ${member.name} is full, so it passes leadership on if another node has space`,
+          );
+        }
+        return leader;
+      });
       if (options.json) {
         const { leaderId: id, leaderName: name } = leader;
         printJson({ leader: { id, name } });
@@ -66,20 +84,20 @@ export function transferLeaderCommand(): AnyCommand {
  */
 export function drainCommand(): AnyCommand {
   const command = defineCommand("drain", {
-    summary: "prepare the node at --addr to stop without disrupting clients",
+    summary: "prepare a node to stop without disrupting clients",
     examples: [
-      "proglog cluster drain --addr log2:8400",
-      "proglog cluster drain --addr log2:8400 --end",
+      "proglog cluster drain log2",
+      "proglog cluster drain log2 --end",
     ],
-  });
+  }).argument("[node]", "name or ID of the node (default: the node at --addr)");
   return addDryRunOption(addClientOptions(command))
     .option("--end", "end the drain and return the node to service", false)
-    .action(async (_, cmd) => {
-      const options = readClientOptions(cmd);
+    .action(async (node, _, cmd) => {
+      const options = await selectNode(readClientOptions(cmd), node);
       if (options.addrs.length > 1) {
         throw new ProglogError(
           "invalid_argument",
-          "Cannot drain: --addr lists several nodes; specify only one",
+          "Cannot drain: --addr or the context lists several nodes; name one, as in `proglog cluster drain NODE`",
         );
       }
       const end = cmd.opts().end;
@@ -105,6 +123,19 @@ export function drainCommand(): AnyCommand {
         );
       }
     });
+}
+
+/** Returns options that connect only to the named node, or `options` without a name. */
+async function selectNode(
+  options: ClientOptions,
+  name: string | undefined,
+): Promise<ClientOptions> {
+  if (name === undefined) return options;
+  const { address } = findReachableNode(
+    await takeClusterSnapshot(options),
+    name,
+  );
+  return { ...options, addrs: [address] };
 }
 
 /**
@@ -148,7 +179,7 @@ export function leaveCommand(): AnyCommand {
       if (options.addrs.length > 1) {
         throw new ProglogError(
           "invalid_argument",
-          "Cannot leave: --addr lists several nodes; specify the node to remove",
+          "Cannot leave: --addr or the context lists several nodes; pass the address of one with --addr",
         );
       }
       await confirmPlan(cmd, async (client) => {

@@ -8,6 +8,7 @@ import {
   formatTransferReason,
   LOG_MESSAGES,
 } from "../../../net/telemetry/log_messages.ts";
+import { explainOutages } from "./outage_explanations.ts";
 import { explainDeletions, explainStorage } from "./storage_explanations.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 
@@ -81,11 +82,12 @@ export function explain(timeline: Timeline): Explanation[] {
   const stalls = explainStalls(timeline.events).filter(({ evidence }) =>
     !evidence.some((event) => explained.has(event))
   );
+  const elections = [...changes, ...explainMissingLeader(timeline.events)];
   return [
-    ...changes,
-    ...explainMissingLeader(timeline.events),
+    ...elections,
     ...explainRejectedAppends(timeline.events),
     ...stalls,
+    ...explainOutages(timeline, elections),
     ...explainStorage(timeline.events),
     ...explainDeletions(timeline.events),
   ]
@@ -189,8 +191,9 @@ function findCause(change: LeaderChange): CauseWithEvidence {
   return detectDeliberateChange(change) ?? detectArchiveProblem(change) ??
     detectExpiredCertificate(change) ?? detectRejectedCertificate(change) ??
     detectCrash(change) ??
-    detectMissingEvents(change) ?? detectLostMajority(change) ??
-    detectDiskProblem(change) ?? detectStall(change) ??
+    detectMissingEvents(change) ?? detectHandover(change) ??
+    detectLostMajority(change) ?? detectDiskProblem(change) ??
+    detectStall(change) ??
     detectClosedLink(change) ??
     describeLostContact(change);
 }
@@ -234,8 +237,14 @@ function detectDeliberateChange(
       evidence: [...adminEvents, removalEvent],
     };
   }
+  // If the old leader led again before it left, its departure caused a later election.
+  const comeback = nearbyEvents.find(({ message, fields }) =>
+    message === LOG_MESSAGES.leaderChanged && fields["leader"] === oldLeader &&
+    Number(fields["term"]) > current.term
+  );
   const leaveEvent = nearbyEvents.find(({ message, fields, timeMs }) =>
     timeMs <= current.timeMs + TOLERANCE_MS &&
+    timeMs < (comeback?.timeMs ?? Infinity) &&
     message === MEMBER_LEFT && fields["member"] === oldLeader
   );
   return leaveEvent === undefined ? undefined : {
@@ -304,9 +313,8 @@ function detectClosedLink(
  * are then lost, so the evidence comes from the other nodes. Only a new process
  * proves that the old one has ended.
  */
-function detectCrash(
-  { previous, current, nearbyEvents, timeline }: LeaderChange,
-): CauseWithEvidence | undefined {
+function detectCrash(change: LeaderChange): CauseWithEvidence | undefined {
+  const { previous, current, nearbyEvents, timeline } = change;
   const oldLeader = previous.leader;
   if (!hasExited(oldLeader, { atMs: previous.timeMs, current, timeline })) {
     return undefined;
@@ -317,12 +325,7 @@ function detectCrash(
       message === MEMBER_FAILED && fields["member"] === oldLeader)
   );
   // A leader that has handed over was running at the election, whatever happened later.
-  const wasTransfer = evidence.some(({ node, fields, timeMs }) =>
-    node === current.leader &&
-    fields["reason"] === formatTransferReason(oldLeader) &&
-    timeMs >= current.timeMs - TOLERANCE_MS
-  );
-  if (wasTransfer) return undefined;
+  if (findHandoverRequest(change) !== undefined) return undefined;
   const startedMs = timeline.startedMs.get(oldLeader);
   if (startedMs === undefined) {
     const cause =
@@ -353,6 +356,9 @@ function hasExited(
 ): boolean {
   const startedMs = timeline.startedMs.get(node) ?? Infinity;
   if (startedMs <= atMs) return false;
+  // The start time is an estimate, but all events of a node are from its current process.
+  const firstEvent = timeline.events.find((event) => event.node === node);
+  if (firstEvent !== undefined && firstEvent.timeMs <= atMs) return false;
   // The winner was running, so a process that started later says nothing about it.
   if (node === current.leader && startedMs > current.timeMs) return false;
   return !timeline.events.some(({ message, fields, timeMs }) =>
@@ -387,6 +393,29 @@ function detectMissingEvents(
     isCauseUnknown: true,
     evidence: [],
   };
+}
+
+/** Detects that the old leader asked the winner to take over, which rules out a lost contact. */
+function detectHandover(change: LeaderChange): CauseWithEvidence | undefined {
+  const request = findHandoverRequest(change);
+  if (request === undefined) return undefined;
+  return detectDiskProblem(change) ?? {
+    cause:
+      `${change.previous.leader} handed over leadership, and no log line shows why`,
+    isCauseUnknown: true,
+    evidence: [request],
+  };
+}
+
+/** Returns the event in which the winner stood for election at the old leader's request. */
+function findHandoverRequest(
+  { previous, current, nearbyEvents }: LeaderChange,
+): TimelineEvent | undefined {
+  return nearbyEvents.find(({ message, node, fields, timeMs }) =>
+    message === LOG_MESSAGES.campaigning && node === current.leader &&
+    fields["reason"] === formatTransferReason(previous.leader) &&
+    Math.abs(timeMs - current.timeMs) <= TOLERANCE_MS
+  );
 }
 
 /**
@@ -507,14 +536,18 @@ function isStallAt({ message, fields, timeMs }: TimelineEvent, atMs: number) {
 
 /** Detects that the old leader's disk was full or slow. */
 function detectDiskProblem(
-  { previous, nearbyEvents }: LeaderChange,
+  { previous, current, nearbyEvents }: LeaderChange,
 ): CauseWithEvidence | undefined {
   const oldLeader = previous.leader;
   const leaderEvents = nearbyEvents.filter(({ node }) => node === oldLeader);
-  const stepDownEvent = leaderEvents.find(({ message }) =>
-    message === LOG_MESSAGES.steppedDown ||
-    message === LOG_MESSAGES.transferredForDisk
-  );
+  // A leader that hands over first steps down, and then logs the reason.
+  const stepDownEvent =
+    leaderEvents.find(({ message, timeMs }) =>
+      message === LOG_MESSAGES.transferredForDisk &&
+      Math.abs(timeMs - current.timeMs) <= TOLERANCE_MS
+    ) ?? leaderEvents.find(({ message }) =>
+      message === LOG_MESSAGES.steppedDown
+    );
   const diskState = stepDownEvent?.fields["disk"];
   const reason = stepDownEvent?.fields["reason"];
   const evidence = stepDownEvent === undefined ? [] : [stepDownEvent];

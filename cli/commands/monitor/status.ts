@@ -10,7 +10,7 @@ import {
   Option,
   optionSource,
 } from "../../options/commander.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { isProglogError } from "../../../core/errors.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { type Finding, findProblems } from "./cluster_findings.ts";
@@ -24,6 +24,7 @@ import type { LogRow } from "../logs/logs.ts";
 import {
   type ClusterSnapshot,
   countToleratedFailures,
+  findReachableNode,
   formatVersions,
   type NodeSnapshot,
   queryLeader,
@@ -52,6 +53,10 @@ import { findQueueProblems } from "../../shared/queue_findings.ts";
 import { judgeQueues } from "./queue_health.ts";
 import { formatTable } from "../../text/table.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
+import {
+  countSpareLeaders,
+  rejectsAppends,
+} from "../../shared/node_problems.ts";
 import { formatFaultTolerance } from "../../text/units.ts";
 import { type Line, printLines, wrapLine } from "../../terminal/lines.ts";
 import { findClusterStorage } from "./storage_findings.ts";
@@ -214,18 +219,7 @@ function formatNodeDetails(
   snapshot: ClusterSnapshot,
   { node, json }: { node: string; json: boolean },
 ): Line[] {
-  const matchingNode = snapshot.nodes.find(({ name, id }) =>
-    name === node || id === node
-  );
-  if (matchingNode?.status === undefined) {
-    const message = matchingNode === undefined
-      ? `There is no node "${node}" in the cluster`
-      : `The node ${matchingNode.name} is unreachable at ${matchingNode.address}`;
-    throw new ProglogError(
-      matchingNode === undefined ? "not_found" : "unavailable",
-      message,
-    );
-  }
+  const matchingNode = findReachableNode(snapshot, node);
   return json
     ? [{ text: toSafeJson(toPlainJson(matchingNode.status)) }]
     : formatNodeStatus(matchingNode.status).map((text) => ({ text }));
@@ -265,7 +259,10 @@ function formatOverview(
     { nowMs, width },
   );
   const versions = formatVersions(snapshot);
-  const lines = [formatVerdict(findings, queues), ...formatHeadlines(snapshot)];
+  const lines = [
+    formatVerdict(snapshot, findings, queues),
+    ...formatHeadlines(snapshot),
+  ];
   if (snapshot.featureLevel !== undefined) {
     lines.push({
       text: `feature level ${formatFeatureLevel(snapshot.featureLevel)}`,
@@ -356,6 +353,7 @@ const QUEUES_MAX = 5;
  * affects the cluster's health only if it is stuck, which is one of the findings.
  */
 function formatVerdict(
+  { leader, nodes }: ClusterSnapshot,
   findings: readonly Finding[],
   queues: readonly QueueInfo[],
 ): Line {
@@ -365,6 +363,12 @@ function formatVerdict(
       text: `down: the cluster accepts no writes; ${advice}`,
       color: "red",
     };
+  }
+  const leaderStatus = nodes.find(({ name }) => name === leader)?.status;
+  if (leaderStatus !== undefined && rejectsAppends(leaderStatus)) {
+    const text =
+      `needs attention: writes fail, because the disk of ${leader} is full; ${advice}`;
+    return { text, color: "red" };
   }
   if (findings.length > 0) {
     const problems = formatCount(findings.length, "problem");
@@ -419,7 +423,9 @@ function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
     },
     {
       text: `${voterSummary}, tolerates ${
-        formatFaultTolerance(faultToleranceLeft)
+        formatFaultTolerance(
+          Math.min(faultToleranceLeft, countSpareLeaders(voters)),
+        )
       }`,
       color: upCount === voters.length ? "green" : "yellow",
     },

@@ -1,9 +1,10 @@
-/** Finds the incidents of packs and of the archive, and deleted topics, in the nodes' log events. */
+/** Finds the incidents of packs, retention and the archive, and deleted topics, in the nodes' log events. */
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import type { TimelineEvent } from "./timeline.ts";
 
 /** The incident that each log message reports, worded to follow a node's name. */
 const INCIDENTS: ReadonlyMap<string, string> = new Map([
+  [LOG_MESSAGES.clockJumped, "had a clock that jumped ahead"],
   [LOG_MESSAGES.packingFailed, "could not pack old records"],
   [LOG_MESSAGES.packDamaged, "found a missing or damaged pack"],
   [LOG_MESSAGES.backupFailed, "could not back up to the archive"],
@@ -70,6 +71,7 @@ function describeError(error: unknown): string {
   const hasMessage = typeof error === "object" && error !== null &&
     "message" in error;
   const message = `${hasMessage ? error.message : error}`;
+  if (message.startsWith("The ")) return message.replace("The", "the");
   return message.startsWith("Cannot ")
     ? message.replace("Cannot", "it could not")
     : `of an error: ${message}`;

@@ -45,18 +45,36 @@ export async function readTimeline(
     );
     if (response === undefined) return [];
     const clockSkewMs = Number(response.nowMs) - (sentMs + Date.now()) / 2;
-    return response.events.map((event) => ({
-      timeMs: Number(event.timeMs) - clockSkewMs,
-      node: name,
-      message: event.message,
-      fields: replaceIdsWithNames(JSON.parse(event.fields), names),
-    }));
+    return orderTimes(
+      response.events.map((event) => ({
+        timeMs: Number(event.timeMs) - clockSkewMs,
+        node: name,
+        message: event.message,
+        fields: replaceIdsWithNames(JSON.parse(event.fields), names),
+      })),
+      Date.now(),
+    );
   }));
   const events = eventsPerNode.flat().sort((a, b) => a.timeMs - b.timeMs);
   const rejectedNodes = snapshot.nodes.filter(({ certificateError }) =>
     certificateError !== undefined
   ).map(({ name }) => name);
   return { events, startedMs, rejectedNodes };
+}
+
+/**
+ * Limits the time of each of a node's events to that of the next one, and to `nowMs`.
+ * Events that were logged while the clock was ahead would otherwise stay in the future.
+ */
+export function orderTimes(
+  events: readonly TimelineEvent[],
+  nowMs: number,
+): TimelineEvent[] {
+  let limitMs = nowMs;
+  return events.toReversed().map((event) => {
+    limitMs = Math.min(limitMs, event.timeMs);
+    return { ...event, timeMs: limitMs };
+  }).reverse();
 }
 
 /**

@@ -51,10 +51,7 @@ import {
   parseText,
   parseWholeNumber,
 } from "../../text/units.ts";
-import {
-  describePartition,
-  parsePartition,
-} from "../../../core/text/vocabulary.ts";
+import {} from "../../../core/text/vocabulary.ts";
 
 /** Creates the `proglog work` command. */
 export function workCommand(): AnyCommand {
@@ -301,12 +298,7 @@ async function runRequeue(
   );
   if (options.json) printJson({ requeued: Object.fromEntries(counts) });
   else if (counts.size === 0) printLine("no dead jobs to requeue");
-  else {
-    const isTopic = (log: string) => unlessPartition(command, name) === log;
-    for (const [log, count] of counts) {
-      const partition = parsePartition(log, isTopic);
-      printLine(`${count} to ${describePartition(partition)}`);
-    }
-  }
+  // Scripts read these lines, so they keep the stored names.
+  else for (const [log, count] of counts) printLine(`${count} to ${log}`);
   throwIfAny(problems);
 }

@@ -29,6 +29,8 @@ import {
 
 /** The number of topics that a row of the list names. Further ones are counted. */
 const NAMED_TOPICS_MAX = 3;
+const WITHHELD_CAUSE =
+  "by an open transaction; see `proglog cluster transactions`";
 
 /** Formats groups as a table with one row for each. */
 export function formatGroupTable(
@@ -64,9 +66,13 @@ export function formatGroupTable(
       group.owner ?? "-",
     ]),
   ], { width, optional: ["OWNER", "ACTIVE", "BEHIND", "MEMBERS"] });
-  return groups.some((group) => countUncommitted(group) > 0)
-    ? [...table, "+ not counting partitions without a commit"]
-    : table;
+  if (groups.some((group) => countUncommitted(group) > 0)) {
+    table.push("+ not counting partitions without a commit");
+  }
+  if (groups.some(({ lag }) => lag.withheldRecords)) {
+    table.push(`records are withheld ${WITHHELD_CAUSE}`);
+  }
+  return table;
 }
 
 /** Returns the name of a reader. That of a topic's default queue is the topic. */
@@ -101,6 +107,12 @@ export function formatGroupDetails(group: Reader, view: View): string[] {
     ...group.type === "consumer" ? [["type", group.type]] : [],
     ["members", `${group.memberCount}`],
     ["lag", formatTotalLag(group)],
+    ...lag.withheldRecords
+      ? [[
+        "withheld",
+        `${formatRecordCount(lag.withheldRecords)}, ${WITHHELD_CAUSE}`,
+      ]]
+      : [],
     ...lag.timeToLossMs === undefined
       ? []
       : [["loss in", formatDuration(lag.timeToLossMs)]],
@@ -289,8 +301,12 @@ function formatTopicNames({ topics }: GroupInfo): string {
   return `${names.join(",") || "-"}${more}`;
 }
 
-function formatLag({ records, lostRecords }: GroupLag): string {
-  return lostRecords > 0 ? `${records} (${lostRecords} lost)` : `${records}`;
+function formatLag(
+  { records, lostRecords, withheldRecords }: GroupLag,
+): string {
+  const lost = lostRecords > 0 ? ` (${lostRecords} lost)` : "";
+  const withheld = withheldRecords ? ` (${withheldRecords} withheld)` : "";
+  return `${records}${lost}${withheld}`;
 }
 
 function formatLagAge({ records, ageMs }: GroupLag): string {

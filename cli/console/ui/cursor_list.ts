@@ -39,5 +39,5 @@ export function findOwningGroup(
 /** Returns the lag of a cursor in the form that groups report. */
 export function toLag(cursor: Cursor): Lag {
   const { lagRecords: records, lagBytes: bytes, lagMs: ageMs } = cursor;
-  return { ...cursor, records, bytes, ageMs };
+  return { ...cursor, records, bytes, ageMs, withheldRecords: "0" };
 }

@@ -4,6 +4,7 @@ import { findSettingDifferences } from "../../shared/setting_differences.ts";
 import {
   checkNodeStatus,
   checkNodeStorage,
+  countSpareLeaders,
 } from "../../shared/node_problems.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 import type { LogStatus, NodeStatus } from "./messages.ts";
@@ -78,7 +79,10 @@ export function summarizeHealth(
       text: unhealthyLog.appendBlocked || unhealthyLog.atRisk,
     };
   }
-  const toleratedFailures = logs[0]?.raft?.faultToleranceLeft ?? 0;
+  const toleratedFailures = Math.min(
+    logs[0]?.raft?.faultToleranceLeft ?? 0,
+    countSpareLeaders(nodes),
+  );
   const tolerance = formatTolerance(toleratedFailures);
   const loss = logs[0]?.raft?.possibleLoss;
   if (loss !== undefined) {

@@ -25,6 +25,8 @@ export interface LagTotals {
   readonly timeToLossMs: number;
   /** The number of records that were deleted before they were read. */
   readonly lostRecords: number;
+  /** The number of further records that an open transaction withholds, if there are any. */
+  readonly withheldRecords?: number;
   /**
    * The worst case of the lag that the other fields omit, if some lag is unknown. Its
    * `records` is 0 if there is no upper bound.
@@ -77,7 +79,11 @@ export function sumLags(lags: readonly (Lag | undefined)[]): LagTotals {
       totals.timeToLossMs = Math.min(totals.timeToLossMs, remainingMs);
     }
   }
-  return totals;
+  const withheldRecords = lags.reduce(
+    (sum, lag) => sum + Number(lag?.withheldRecords ?? 0),
+    0,
+  );
+  return withheldRecords > 0 ? { ...totals, withheldRecords } : totals;
 }
 
 /** Orders lags by lost records, then by time until loss, then by size, in the worst case. */

@@ -1,6 +1,6 @@
 /** The table columns that show a lag. Cursors, groups and partitions share them. */
 import type { ComponentChild } from "preact";
-import { formatBytes, formatDuration } from "./format.ts";
+import { formatBytes, formatCount, formatDuration } from "./format.ts";
 import { describeLoss, type LagTotals } from "./lag.ts";
 import type { Column } from "./table.ts";
 import { html, renderRecordCount } from "./view.ts";
@@ -11,7 +11,13 @@ type LagColumn = Column<{ readonly lag: LagTotals }>;
 export const LAG_COLUMN: LagColumn = [
   "Lag",
   "number",
-  ({ lag }) => renderMeasure(lag, "records", renderRecordCount) ?? "none",
+  ({ lag }) => {
+    const unread = renderMeasure(lag, "records", renderRecordCount) ?? "none";
+    if (lag.withheldRecords === undefined) return unread;
+    const title = "An open transaction withholds these records from readers";
+    const withheld = `${formatCount(lag.withheldRecords)} withheld`;
+    return html`${unread} <span class="warn" title=${title}>+ ${withheld}</span>`;
+  },
 ];
 
 /** The size of the unread records. */

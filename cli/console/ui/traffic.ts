@@ -104,7 +104,7 @@ export function LaggingReaders({ missing }: Pick<Props, "missing">) {
     );
   }
   const items = readers.filter(({ lag }) =>
-    lag.records + lag.lostRecords > 0 || lag.unknown
+    lag.records + lag.lostRecords > 0 || lag.withheldRecords || lag.unknown
   );
   if (items.length === 0) {
     return renderPlaceholder("No group or cursor is lagging.");

@@ -26,10 +26,11 @@ import {
   sumJumps,
 } from "../../cluster/trusted_time.ts";
 import { replaceFileDurably } from "../../disk/directories.ts";
-import { isProglogError } from "../../errors.ts";
+import { isProglogError, ProglogError } from "../../errors.ts";
 import { CLOCK_SKEW_MAX_MS } from "../../log/read/time_search.ts";
 import { readFileTolerant } from "../../log/tolerant_read.ts";
 import type { CompactionTimes } from "../../pack/compaction/compactor.ts";
+import { formatDuration } from "../../text/units.ts";
 import { MINUTE_MS } from "../../timing/time.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
@@ -123,7 +124,10 @@ export class ExpiryClock implements CompactionTimes {
     if (jumpMs > 0 && !this.#isJumpReported) {
       watcher.warn?.(
         "the clock jumped ahead: retention by age ignores the jump for a day",
-        new Error(`The clock is ${jumpMs} ms ahead of the expected time`),
+        new ProglogError(
+          "conflict",
+          `The clock is ${formatDuration(jumpMs)} ahead of the expected time`,
+        ),
       );
     }
     this.#isJumpReported = jumpMs > 0;

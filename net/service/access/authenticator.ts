@@ -2,6 +2,8 @@
  * Authenticates callers against the cluster's state and the node's tokens file. Each
  * caller that it returns can be verified again for as long as its call lasts.
  */
+import { quoteName } from "../../../core/names.ts";
+import { formatIsoTime } from "../../../core/text/iso_time.ts";
 import {
   type AccessView,
   ANONYMOUS,
@@ -176,12 +178,23 @@ export class Authenticator {
         verifiedGeneration = access.generation;
       }
       if (hasToken && !this.#isTokenLive(claim, stored)) {
-        throw rejectionError(TOKEN_ENDED);
+        throw rejectionError(this.#explainEnd(stored));
       }
       if (recordedRound === this.#usageRound) return;
       recordedRound = this.#usageRound;
       this.#recordUse(claim, stored);
     };
+  }
+
+  /** Explains why a token is not live. The node's time reveals a wrong clock. */
+  #explainEnd(stored: Token | undefined): string {
+    if (stored === undefined) return TOKEN_ENDED;
+    const [until, now] = [stored.untilMs, this.#options.clock.wallMs()].map((
+      ms,
+    ) => formatIsoTime(ms));
+    return `The token has expired: that of ${
+      quoteName(stored.subject)
+    } was valid until ${until}, and this node's time is ${now}`;
   }
 
   /** Records the use of a credential that expires, if its client is connected to this node. */

@@ -15,6 +15,7 @@ import {
   type Dispatcher,
   type StreamOperation,
 } from "../requests/dispatcher.ts";
+import type { Node } from "../node.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call, Sink } from "../types.ts";
 import { awaitRepair } from "./access_confirmations.ts";
@@ -79,17 +80,8 @@ export function storageOperations(
 ): StorageOperations {
   const { node } = dispatcher;
   const { method } = api.Storage;
-  const getContext = (call: Call): StorageContext => ({
-    node,
-    call,
-    storage: requireStorage(agent),
-  });
-  const change = {
-    isUnlimited: true,
-    isAudited: always,
-    isRepeatable: "yes",
-    authorize: (call: Call) => authorizeAdmin(node, call),
-  } as const;
+  const getContext = (call: Call) => createContext(node, agent, call);
+  const change = describeChange(node);
   return {
     enableArchive: dispatcher.onLeader({
       ...change,
@@ -124,6 +116,41 @@ export function storageOperations(
       (call, request: Plain<api.ProbeArchiveRequest>) =>
         probeArchive(getContext(call), request),
     ),
+    ...repairOperations(dispatcher, agent),
+    configure: dispatcher.onLeader({
+      ...change,
+      method: method.configure,
+      execute: (raftGroup, call, request: Plain<api.ConfigureRequest>) =>
+        configure(raftGroup, getContext(call), request),
+    }),
+    erase: dispatcher.onLeader({
+      ...change,
+      method: method.erase,
+      execute: (raftGroup, call) => erase(raftGroup, getContext(call)),
+    }),
+    verify: adminStream(
+      dispatcher,
+      { method: method.verify },
+      async (call, request, sink) => {
+        await verifyArchive(getContext(call), request, sink);
+      },
+    ),
+  };
+}
+
+/** Returns the operations that repair packs and the archive. */
+function repairOperations(
+  dispatcher: Dispatcher,
+  agent: AgentProcess,
+): Pick<
+  StorageOperations,
+  "forkArchive" | "claimArchive" | "resetBackup" | "acceptLoss"
+> {
+  const { node } = dispatcher;
+  const { method } = api.Storage;
+  const getContext = (call: Call) => createContext(node, agent, call);
+  const change = describeChange(node);
+  return {
     forkArchive: dispatcher.onLeader({
       ...change,
       method: method.forkArchive,
@@ -157,25 +184,25 @@ export function storageOperations(
           request,
         ),
     }),
-    configure: dispatcher.onLeader({
-      ...change,
-      method: method.configure,
-      execute: (raftGroup, call, request: Plain<api.ConfigureRequest>) =>
-        configure(raftGroup, getContext(call), request),
-    }),
-    erase: dispatcher.onLeader({
-      ...change,
-      method: method.erase,
-      execute: (raftGroup, call) => erase(raftGroup, getContext(call)),
-    }),
-    verify: adminStream(
-      dispatcher,
-      { method: method.verify },
-      async (call, request, sink) => {
-        await verifyArchive(getContext(call), request, sink);
-      },
-    ),
   };
+}
+
+function createContext(
+  node: Node,
+  agent: AgentProcess,
+  call: Call,
+): StorageContext {
+  return { node, call, storage: requireStorage(agent) };
+}
+
+/** Returns the fields that the specifications of all changes share. */
+function describeChange(node: Node) {
+  return {
+    isUnlimited: true,
+    isAudited: always,
+    isRepeatable: "yes",
+    authorize: (call: Call) => authorizeAdmin(node, call),
+  } as const;
 }
 
 function fork(

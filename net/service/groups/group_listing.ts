@@ -51,7 +51,10 @@ const PAGE_PARTITIONS_MAX = 10_000;
 /** The length of the names after which a page ends, so that it fits into one message. */
 const PAGE_CHARS_MAX = 512 * 1024;
 
-const NO_LAG: LagStats = {
+/** The lag of a group, and the further records that an open transaction withholds from it. */
+type GroupLag = LagStats & { readonly withheldRecords?: number };
+
+const NO_LAG: GroupLag = {
   records: 0,
   bytes: 0,
   ageMs: 0,
@@ -64,7 +67,7 @@ interface Position {
   readonly committedOffset: number;
   /** The stable offset from which the lag was counted, under its published name. */
   readonly nextOffset: number;
-  readonly lag: LagStats;
+  readonly lag: GroupLag;
 }
 
 /** The progress of a group in a topic. */
@@ -73,7 +76,7 @@ interface TopicProgress {
   /** The positions by partition. A partition without a committed offset has none. */
   readonly positions: Map<number, Position>;
   /** The worst-case lag of each partition that has records but no position, if it is readable. */
-  readonly uncommittedLags: Map<number, LagStats | undefined>;
+  readonly uncommittedLags: Map<number, GroupLag | undefined>;
   /** The ID of the member to which each partition is assigned. */
   readonly memberIds: Map<number, string>;
 }
@@ -239,7 +242,7 @@ async function readUncommitted(
       continue;
     }
     await pauseScan(raftGroup, call);
-    const lag = await readWhenWarm<LagStats | undefined>(context, () => {
+    const lag = await readWhenWarm<GroupLag | undefined>(context, () => {
       const input = findUncommittedInput(replica, logId, clock.wallMs());
       try {
         return input ? computeLag(input) : NO_LAG;
@@ -297,7 +300,12 @@ function readPosition(
     nowMs,
   });
   if (isCold(lag)) return lag;
-  return { committedOffset, nextOffset: log.stableOffset, lag };
+  const { stableOffset: nextOffset, endOffset } = log;
+  const withheldRecords = Math.max(
+    0,
+    endOffset - Math.max(nextOffset, committedOffset),
+  );
+  return { committedOffset, nextOffset, lag: { ...lag, withheldRecords } };
 }
 
 function summarize(
@@ -322,7 +330,7 @@ function summarize(
 
 function summarizeTopic(
   { topic, positions, uncommittedLags }: TopicProgress,
-): Fields<api.GroupTopic> & { readonly lag: LagStats } {
+): Fields<api.GroupTopic> & { readonly lag: GroupLag } {
   const worst = [...uncommittedLags.values()];
   const lags = positions.values().map(({ lag }) => lag);
   return {
@@ -369,7 +377,7 @@ function describePartitions(
 }
 
 /** Combines two lags: the counts add up, and the worse of the times applies. */
-function addLag(a: LagStats, b: LagStats): LagStats {
+function addLag(a: GroupLag, b: GroupLag): GroupLag {
   const timeToLossMs = Math.min(
     a.timeToLossMs ?? Infinity,
     b.timeToLossMs ?? Infinity,
@@ -378,6 +386,7 @@ function addLag(a: LagStats, b: LagStats): LagStats {
     records: a.records + b.records,
     bytes: a.bytes + b.bytes,
     lostRecords: a.lostRecords + b.lostRecords,
+    withheldRecords: (a.withheldRecords ?? 0) + (b.withheldRecords ?? 0),
     ageMs: Math.max(a.ageMs, b.ageMs),
     timeToLossMs: timeToLossMs === Infinity ? undefined : timeToLossMs,
   };

@@ -9,7 +9,7 @@ import {
 } from "../../../net/agent/rate_history.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
-function newHistory(time: VirtualTime) {
+function newHistory(time: VirtualTime, getAheadMs = () => 0) {
   const measures = {
     batchRecords: Histogram.ofCounts(),
     commitSeconds: Histogram.ofSeconds(),
@@ -18,7 +18,10 @@ function newHistory(time: VirtualTime) {
     readBytes: 0,
   };
   const history = new RateHistory({
-    clock: time,
+    clock: {
+      wallMs: () => time.wallMs() + getAheadMs(),
+      monotonicMs: () => time.monotonicMs(),
+    },
     scheduler: time,
     measures: () => measures,
   });
@@ -71,4 +74,18 @@ Deno.test("RateHistory adds no wake-ups to an idle node", async () => {
     return wakes;
   };
   assert.equal(await countWakeups(true), await countWakeups(false));
+});
+
+Deno.test("RateHistory keeps its intervals and its order when the clock is corrected", async () => {
+  const time = new VirtualTime();
+  let aheadMs = 0;
+  const { history } = newHistory(time, () => aheadMs);
+  await history.start();
+  for (aheadMs of [0, 1e9, 0]) time.advance(2 * SAMPLE_INTERVAL_MS);
+  await history.stop();
+  assert.equal(history.samples.length, 3);
+  for (const { intervalMs, timeMs } of history.samples) {
+    assert.equal(intervalMs, SAMPLE_INTERVAL_MS);
+    assert.ok(timeMs <= time.wallMs());
+  }
 });

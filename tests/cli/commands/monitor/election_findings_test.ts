@@ -10,7 +10,10 @@ import {
 const possibleLoss = { timeMs: "0", electionCount: 1, absent: ["a"] };
 
 function toNode(raft: object): object {
-  return { server: { id: "b" }, status: { logs: [{ raft }] } };
+  return {
+    server: { id: "b" },
+    status: { logs: [{ raft }], failedChecks: [] },
+  };
 }
 
 Deno.test("findPossibleLoss() trusts neither a node that lags nor an older version", () => {

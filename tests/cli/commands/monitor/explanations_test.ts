@@ -4,7 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { explain } from "../../../../cli/commands/monitor/explanations.ts";
-import type { TimelineEvent } from "../../../../cli/commands/monitor/timeline.ts";
+import {
+  orderTimes,
+  type TimelineEvent,
+} from "../../../../cli/commands/monitor/timeline.ts";
 
 type Line = [
   atS: number,
@@ -422,7 +425,10 @@ Deno.test("explain() reports an election that has no winner yet", () => {
     ]],
   );
   const recovery = [110, "b", "leader changed", { leader: "a", term: 1 }];
-  assert.deepEqual(explainLines([...outage, recovery]), []);
+  assert.deepEqual(
+    explainLines([...outage, recovery]).map(({ incident }) => incident),
+    ["a became unreachable", "c became unreachable"],
+  );
 });
 
 Deno.test("explain() does not take an event without a term for another election", () => {
@@ -467,4 +473,87 @@ Deno.test("explain() names the user who deleted a topic", () => {
     ),
     ["topic orders was deleted: ops requested it from 10.0.0.1:1"],
   );
+});
+
+Deno.test("explain() lists the outage of a follower once, and a clock that jumped", () => {
+  const lines: Line[] = [
+    [10, "a", "member failed", { member: "c" }],
+    [11, "b", "member failed", { member: "c" }],
+    [60, "a", "member join", { member: "c" }],
+    [
+      70,
+      "a",
+      "the clock jumped ahead: retention by age ignores the jump for a day",
+      {
+        error: { message: "The clock is 45 d ahead of the expected time" },
+      },
+    ],
+  ];
+  const events = lines.map(([atS, node, message, fields]) => ({
+    timeMs: atS * 1_000,
+    node,
+    message,
+    fields,
+  }));
+  const describe = (startedAtMs: number) =>
+    explain({ events, startedMs: new Map([["c", startedAtMs]]) }).map((it) =>
+      `${it.incident}: ${it.cause}`
+    );
+  assert.deepEqual(describe(59_000), [
+    "c was unreachable for 50 s: its process ended without a shutdown, and was started again",
+    "a had a clock that jumped ahead: the clock is 45 d ahead of the expected time",
+  ]);
+  assert.match(describe(0)[0], /its process, its machine or its network/);
+});
+
+const HANDOVER: readonly Line[] = [
+  [99.9, "b", "standing for election", {
+    reason: "a is transferring leadership",
+  }],
+  [100, "a", "stepped down", { reason: "higher_term" }],
+];
+
+Deno.test("explain() gives a handover only a cause for which it has evidence", () => {
+  assert.match(
+    findCause(HANDOVER),
+    /^a handed over leadership, and no log line/,
+  );
+  const forDisk: Line = [
+    100.1,
+    "a",
+    "left the lead to a node with a better disk",
+    { disk: "low" },
+  ];
+  assert.match(findCause([...HANDOVER, forDisk]), /^the disk of a stopped/);
+  const laterShutdown: Line[] = [
+    [100.2, "b", "leader changed", { leader: "a", term: 3 }],
+    [103, "b", "member leave", { member: "a" }],
+  ];
+  assert.doesNotMatch(findCause([...HANDOVER, ...laterShutdown]), /shut down/);
+});
+
+Deno.test("explain() does not infer a crash from an inexact start time", () => {
+  const events = [[1, "a"], [2, "b"]].map(([term, leader]) => (
+    {
+      timeMs: term * 1e5,
+      node: "a",
+      message: "leader changed",
+      fields: { term, leader },
+    }
+  ));
+  const [{ cause }] = explain({
+    events,
+    startedMs: new Map([["a", 1e5 + 20], ["b", 0]]),
+  });
+  assert.doesNotMatch(cause, /process of a ended/);
+});
+
+Deno.test("orderTimes() moves events out of the future of a corrected clock", () => {
+  const events = [1, 9e9, 5, 9e9].map((timeMs) => ({ timeMs }));
+  assert.deepEqual(orderTimes(events, 7).map(({ timeMs }) => timeMs), [
+    1,
+    5,
+    5,
+    7,
+  ]);
 });

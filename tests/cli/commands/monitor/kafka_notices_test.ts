@@ -82,3 +82,27 @@ Deno.test("listKafkaNotices() names nodes that disagree, and merges their waits"
   );
   assert.match(notices[2], /^c: .* 1 of 5 /);
 });
+
+Deno.test("listKafkaNotices() names a transaction that stops readers before it is a problem", () => {
+  const list = (ageMs: number) => {
+    const oldestTransaction = {
+      id: "import",
+      owner: "shop",
+      ageMs,
+      records: 1,
+      withheldRecords: 146,
+      logs: ["orders"],
+      logCount: 1,
+      groups: [],
+      groupCount: 0,
+    };
+    return listKafkaNotices([{
+      status: { nodeName: "a", tls: true, oldestTransaction },
+    }]);
+  };
+  assert.match(
+    list(45_000).join(),
+    /"import" .* 45 s: it withholds 146 records/,
+  );
+  assert.deepEqual([list(500), list(600_000)], [[], []]);
+});

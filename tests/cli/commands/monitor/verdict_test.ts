@@ -1,6 +1,7 @@
 /** Tests that wrong clocks and access to the archive change the verdict. */
 import assert from "node:assert/strict";
 import { findProblems } from "../../../../cli/commands/monitor/cluster_findings.ts";
+import { countSpareLeaders } from "../../../../cli/shared/node_problems.ts";
 import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
 import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
 import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
@@ -85,6 +86,18 @@ Deno.test("findProblems() reports a full disk once, with a remedy for what fills
   assert.equal(foreign.problem, "appends are rejected: the disk is full");
   assert.match(foreign.remedy, /only 1.0 kB, so delete other files/);
   assert.match(judgeFull(10n ** 10n)[0].remedy, /10.0 GB.*topics trim/);
+});
+
+Deno.test("countSpareLeaders() does not count on a voter with a full disk", () => {
+  const [ok, full] = [[], [{ name: "disk_writable" }]].map((failedChecks) => ({
+    status: { failedChecks },
+  }));
+  const clusters = [[ok, ok, ok], [ok, ok, full], [ok, full, full], [
+    full,
+    full,
+    full,
+  ]];
+  assert.deepEqual(clusters.map(countSpareLeaders), [Infinity, 1, 0, 0]);
 });
 
 const FOLLOWER = {

@@ -156,3 +156,22 @@ Deno.test("proglog health names the oldest transaction that has delayed others f
   assert.equal(await findProblem(), undefined);
   assert.match(await scrape(), /^proglog_transaction_oldest_age_seconds 0$/m);
 });
+
+Deno.test("groups shows the records that an open transaction withholds", async () => {
+  await using fixture = await start();
+  const { cluster, run } = fixture;
+  await run("groups reset billing --topic orders --to latest --yes");
+  const producer = await fixture.startProducer("import");
+  await producer.send(ORDERS, ["open"]);
+  await cluster.client.produce(["later"], { log: "orders" });
+  assert.match(
+    (await run("groups")).out,
+    /billing .* 0 \(2 withheld\)[^]*open transaction/,
+  );
+  assert.match(
+    (await run("groups describe billing")).out,
+    /withheld +2 records, by an open transaction/,
+  );
+  await producer.commit();
+  assert.doesNotMatch((await run("groups")).out, /withheld/);
+});

@@ -33,7 +33,7 @@ Deno.test("copy from Kafka", async (t) => {
     const native = ["--from", "a", "--to", "b"];
     for (
       const [args, message] of [
-        [["--from", "a"], /required option '--to <log>'/],
+        [["--from", "a"], /required option '--to <target>'/],
         [[...native, "--dry-run"], /--dry-run needs --from kafka:/],
         [[...native, "--include", "acls"], /--include needs --from kafka:/],
         [[...native, "--kafka-config", "x"], /--kafka-config needs/],

@@ -66,23 +66,19 @@ export function readArchivedState(
 }
 
 /**
- * Resolves to the last state up to the target that has all the named logs, or to
- * undefined if the archive can restore none. It goes back one restore point at a time.
+ * Resolves to the last state up to the target that `isWanted` accepts, or to undefined
+ * if the archive can restore none. It goes back one restore point at a time.
  */
-export async function readLastStateWith(
-  names: readonly string[],
+export async function findLastState(
+  isWanted: (sections: Sections) => boolean,
   options: RestoreReadOptions,
-): Promise<ArchivedState & { readonly isLatest: boolean } | undefined> {
-  const hasAll = ({ logs }: Sections): boolean =>
-    names.every((name) => logs.findId(name) !== undefined);
+): Promise<ArchivedState | undefined> {
   for (let { target } = options;;) {
     let foundIndex: number | undefined;
     const state = await replay({ ...options, target }, (sections, index) => {
-      if (hasAll(sections)) foundIndex = index;
+      if (isWanted(sections)) foundIndex = index;
     });
-    if (hasAll(state.sections)) {
-      return { ...state, isLatest: target.kind === "latest" };
-    }
+    if (isWanted(state.sections)) return state;
     const index = foundIndex ??
       Math.min(state.plan.point.baseIndex, state.lastIndex - 1);
     target = { kind: "entry", index };

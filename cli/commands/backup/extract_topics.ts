@@ -2,14 +2,11 @@
  * Takes a backup of some topics from an archive, into a temporary file.
  * `proglog backup restore URL --topic` then restores it like any other backup file.
  */
-import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { quoteName } from "../../../core/names.ts";
 import {
   type ArchivedState,
   readArchivedRecords,
   readArchivedState,
-  readLastStateWith,
 } from "../../../core/node/archived_state.ts";
 import type { ObjectStore } from "../../../core/object_store.ts";
 import { formatIsoTime } from "../../../core/text/iso_time.ts";
@@ -22,6 +19,8 @@ import { parseArchiveAddress } from "../../../net/store/address.ts";
 import { openObjectStore } from "../../../net/store/open.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
+import { formatRecordCount } from "../../text/units.ts";
+import { readDeletedState } from "./deleted_state.ts";
 import { findLog } from "../copy/copy_side.ts";
 import { readPositions } from "../copy/copy_target.ts";
 import { type BackupInput, toBackupInput } from "./backup.ts";
@@ -74,9 +73,26 @@ export async function extractTopics(
       );
     }
     printNotice(`reading the state at ${time} (entry ${state.lastIndex})`);
+    if (getTarget(options).kind === "latest") describeChoice(state, options);
     return await writeTemporaryBackup({ store, clusterId, state }, options);
   } finally {
     store.close();
+  }
+}
+
+/** Prints which of the topics that have had a name is restored. */
+function describeChoice(
+  { sections: { logs } }: ArchivedState,
+  { names }: ExtractOptions,
+): void {
+  for (const { from } of names) {
+    const { createdMs } = logs.get(logs.findId(from)!)!;
+    if (!createdMs) continue;
+    printNotice(
+      `this is the topic ${from} that was created at ${
+        formatIsoTime(createdMs)
+      }; --to selects an earlier one of that name`,
+    );
   }
 }
 
@@ -99,7 +115,11 @@ async function readState(
   const state = await withProgress((callbacks) => {
     const readOptions = { ...common, ...callbacks, nowMs: Date.now() };
     return target.kind === "latest"
-      ? readLastState(readOptions, options)
+      ? readDeletedState(
+        options.client,
+        options.names.map(({ from }) => from),
+        readOptions,
+      )
       : readArchivedState(readOptions);
   });
   const other = interrupted.find(({ index }) => index !== state.lastIndex);
@@ -108,35 +128,6 @@ async function readState(
     "already_exists",
     `Cannot restore topic "${other.name}" as of entry ${state.lastIndex}: its restore as of entry ${other.index} is incomplete; resume it with --to-entry ${other.index} instead of --to, or delete the topic`,
   );
-}
-
-/** Reads the last state with the topics. Rejects if the archive has not caught up with it. */
-async function readLastState(
-  readOptions: RestoreReadOptions,
-  { client, names }: ExtractOptions,
-): Promise<ArchivedState> {
-  const topics = names.map(({ from }) => from);
-  const state = await readLastStateWith(topics, readOptions);
-  if (state === undefined) {
-    throw new ProglogError(
-      "not_found",
-      `Cannot restore ${
-        topics.map(quoteName).join(" and ")
-      }: no state that the archive keeps has ${
-        topics.length === 1 ? "this topic" : "all these topics"
-      }; \`proglog backup status\` shows how far back it reaches`,
-    );
-  }
-  if (!state.isLatest) return state;
-  for (const topic of topics) {
-    const isDeleted = await findLog({ client, log: topic }) === undefined;
-    if (!isDeleted || client.clusterId !== readOptions.clusterId) continue;
-    throw new ProglogError(
-      "conflict",
-      `Cannot restore topic "${topic}" yet: the archive does not have its deletion, so it may lack the last records. Repeat the command when \`proglog backup status\` is up to date, or accept that with --to-entry ${state.lastIndex}`,
-    );
-  }
-  return state;
 }
 
 /**
@@ -169,7 +160,7 @@ async function writeTemporaryBackup(
   const file = cleanup.use(createTemporaryFile("the topics of the archive"));
   let progress: Progress | undefined;
   try {
-    await writeBackup({
+    const { openCount } = await writeBackup({
       client: { backups: toBackupSource(archive) },
       // The ID must not depend on the time, so that --to-entry resumes a restore with --to.
       backupId: `${clusterId}-${state.lastIndex}-archive`,
@@ -183,6 +174,13 @@ async function writeTemporaryBackup(
       onBegin: (count) => progress = new Progress("records", count),
       onRecords: (count) => progress?.add(count),
     }, file);
+    if (openCount > 0) {
+      printNotice(
+        `the restore omits ${
+          formatRecordCount(openCount)
+        } of open transactions`,
+      );
+    }
   } finally {
     progress?.stop();
   }

@@ -609,9 +609,13 @@ async function withProgress<T>(
   try {
     return await work((count) => progress.add(count));
   } catch (error) {
-    printNotice(
-      "the restore is incomplete: run the same command again to resume it",
-    );
+    const canResume = !isProglogError(error) ||
+      error.details.kind !== "restore_disturbed";
+    if (canResume) {
+      printNotice(
+        "the restore is incomplete: run the same command again to resume it",
+      );
+    }
     throw error;
   } finally {
     progress.stop();

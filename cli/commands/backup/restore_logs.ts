@@ -369,7 +369,10 @@ async function appendBatch(
     await checkLastRecord(target, batch);
     if (batchEndOffset(batch) <= target.nextSourceOffset) return;
     await target.append(parts);
-    if (!target.keepsOffsets) return;
+    if (target.keepsOffsets) continue;
+    // Without the permission admin, a restore cannot close its topic to other writers.
+    if (target.endOffset === target.nextSourceOffset) return;
+    throw foreignRecordError(batch.baseOffset);
   }
 }
 
@@ -398,7 +401,8 @@ async function checkLastRecord(
 function foreignRecordError(offset: number): ProglogError {
   return new ProglogError(
     "conflict",
-    `Cannot continue the restore: another writer appended the record at offset ${offset} of the restored topic; delete that topic and restore it again`,
+    `Cannot continue the restore: another writer appended to the restored topic near offset ${offset}. Stop that writer, and restore the topic under another name, or save its new records with \`proglog consume\` and delete it first`,
+    { details: { kind: "restore_disturbed" } },
   );
 }
 

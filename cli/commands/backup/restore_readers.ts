@@ -77,9 +77,11 @@ async function importOffset(
     const { results: [result] } = await client.groups.importOffsets({
       groups: [{ name: group.id, offsets }],
     });
-    // Below feature level 15, an import skips a group that is in use.
-    return result?.error === "" && !result.isMoved[0] &&
-      (!result.isUsed || result.isMoved.length > 0);
+    if (result?.error !== "") return false;
+    // An import keeps a position that a member has committed since. Below feature level
+    // 15, it skips a group that is in use, even in a topic in which that has no position.
+    await client.cursors.get({ log: name, cursor: cursor.name });
+    return true;
   } catch (error) {
     if (isProglogError(error) && error.outcome !== "unknown") return false;
     throw error;

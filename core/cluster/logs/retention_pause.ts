@@ -51,6 +51,17 @@ export function isRetentionPaused(
     logs.settings(id)?.labels.has(PAUSE_LABEL) === true;
 }
 
+/** Reports whether the restore of a log has begun, and has not removed its position label. */
+export function isBeingRestored(
+  { labels }: { readonly labels: ReadonlyMap<string, string> },
+): boolean {
+  return labels.get(PAUSE_LABEL) === UNCHECKED &&
+    !labels.has(KAFKA_COPY_LABEL) &&
+    labels.keys().some((key) =>
+      key.startsWith(LOG_SETTINGS.copyPositions.label)
+    );
+}
+
 /** Reports whether a log with these labels is compacted only when its cursors have caught up. */
 export function keepsUnread(labels: ReadonlyMap<string, string>): boolean {
   return labels.has(PAUSE_LABEL) &&

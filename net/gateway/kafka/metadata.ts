@@ -168,13 +168,14 @@ async function findTopics(
       });
     }
   }
-  return mapLazily(
-    results,
-    (result, index) =>
-      isProglogError(result)
-        ? { failure: describeFailure(call, requested[index]!, result) }
-        : { info: result },
-  );
+  return mapLazily(results, (found, index) => {
+    const result = isProglogError(found)
+      ? found
+      : service.topics.checkNotRestoring(found) ?? found;
+    return isProglogError(result)
+      ? { failure: describeFailure(call, requested[index]!, result) }
+      : { info: result };
+  });
 }
 
 function isById({ name, topicId }: RequestedTopic): boolean {

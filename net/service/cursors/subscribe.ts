@@ -63,6 +63,7 @@ import {
   searchTailPosition,
 } from "./open_cursor.ts";
 import { countLostRecords } from "./cursor_lag.ts";
+import { requireRestored } from "../logs/restore_gate.ts";
 
 /** The bounds and the default of a lease's duration. */
 const LEASE_MS = { min: 1_000, default: 10_000, max: 300_000 };
@@ -114,6 +115,7 @@ export async function subscribe(
   const { log, cursor } = await repeatOnLeader(raftGroup, call, async () => {
     checkLogId(raftGroup, { name, id: open.logId || undefined }, call.peer);
     const log = openLog(raftGroup, name, call);
+    requireRestored(raftGroup.replica, log.state.id);
     const cursor = await ensureCursor(raftGroup, call, { log, open });
     return isCold(cursor) ? cursor : { log, cursor };
   });

@@ -8,6 +8,7 @@ import type { RaftGroup } from "../raft_group.ts";
 import type { ServedLog } from "../replica.ts";
 import type { Partition, PlannedLog } from "../request_plan.ts";
 import type { Call } from "../types.ts";
+import { checkNotRestoring } from "../logs/restore_gate.ts";
 
 /** A partition as a request names it. */
 export interface PartitionName {
@@ -68,9 +69,10 @@ export class PartitionLookup {
   }
 
   #findTopic(name: string): Outcome<PlannedLog> | undefined {
-    const { plan } = this.#raftGroup;
+    const { plan, replica } = this.#raftGroup;
     try {
-      return plan.findTopic(this.#call.peer, name, this.#action);
+      const topic = plan.findTopic(this.#call.peer, name, this.#action);
+      return topic && (checkNotRestoring(replica, topic.logId) ?? topic);
     } catch (error) {
       return toFailure(error);
     }

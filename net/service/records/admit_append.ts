@@ -13,6 +13,7 @@ import type { LogId } from "../../../core/ids.ts";
 import { isLogExpired, type LogTable } from "../logs/live_logs.ts";
 import type { GroupReplica } from "../replica.ts";
 import { checkRecordKeys } from "./compacted_records.ts";
+import { checkNotRestoring } from "../logs/restore_gate.ts";
 
 /** An authorized append. */
 export interface Append {
@@ -28,17 +29,20 @@ export interface Append {
   readonly areKeysChecked?: boolean;
   /** The idempotent producer, unless the transaction coordinator admits the append. */
   readonly producerId?: bigint | undefined;
+  /** Whether the append may be a step of the log's restore. */
+  readonly mayRestore?: boolean;
 }
 
 /**
  * Returns the error with which a log rejects an append, or undefined if it accepts
- * it: `not_found` if the log was deleted or has expired, `fenced` if the producer ID
+ * it: `not_found` if the log was deleted or has expired, `unavailable` during its restore, `fenced` if the producer ID
  * belongs to a transactional ID, and `invalid_argument` if the log is compacted and a
  * record breaks the rules for keys.
  */
 export function admitAppend(
   replica: LogTable & Pick<GroupReplica, "transactions" | "topics">,
-  { logId, records, isSparseCopy, areKeysChecked, producerId }: Append,
+  { logId, records, isSparseCopy, areKeysChecked, producerId, mayRestore }:
+    Append,
 ): ProglogError | undefined {
   const { logs } = replica;
   const settings = logs.settings(logId);
@@ -49,6 +53,8 @@ export function admitAppend(
       { details: { kind: "unknown_log" }, outcome: "not_done" },
     );
   }
+  const restoring = mayRestore ? undefined : checkNotRestoring(replica, logId);
+  if (restoring !== undefined) return restoring;
   // Replicas assign records to a transaction by their producer ID.
   if (
     producerId !== undefined && replica.transactions.findByProducer(producerId)

@@ -136,6 +136,7 @@ async function appendNow(
       logId,
       records: proposal.records,
       isSparseCopy: offsetDeltas !== undefined,
+      mayRestore: mayBeCopy,
       producerId: proposal.producer?.id,
     }) ?? (proposal.producer && raftGroup.replica.tables.admitProducer({
       logId,

@@ -21,7 +21,7 @@ import {
   toIdKey,
 } from "../queues/outcomes/job_entries.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { admitAppend } from "../records/admit_append.ts";
+import { admitAppend, type Append } from "../records/admit_append.ts";
 import { toProposal } from "../records/produce.ts";
 import { distribute } from "../topic_records/distribute.ts";
 import { followClock, parseOccurrences, selectDue } from "./occurrences.ts";
@@ -189,8 +189,9 @@ async function overlapsLastJob(
 /** Returns the append and the ID entries for some occurrences. Throws if the topic refuses them. */
 export function toJobs(
   raftGroup: RaftGroup,
-  { ownerId, id, definition, timesMs }:
+  { ownerId, id, definition, timesMs, mayRestore = false }:
     & ScheduleRef
+    & Pick<Append, "mayRestore">
     & Pick<Run, "definition" | "timesMs">,
 ): { readonly appends: AtomicAppend[]; readonly entries: NewEntry[] } {
   if (timesMs.length === 0) return { appends: [], entries: [] };
@@ -202,7 +203,7 @@ export function toJobs(
     { log: "", records: encodeJobs(jobs, 0), producerId: 0n, sequence: 0 },
     raftGroup.getRecordBytesMax(ownerId),
   );
-  const error = admitAppend(replica, { logId: ownerId, records });
+  const error = admitAppend(replica, { logId: ownerId, records, mayRestore });
   if (error !== undefined) throw error;
   const { logIds } = replica.topics.findByLog(ownerId)!.topic;
   // The records have one key, so the partition of the first suits all.

@@ -132,7 +132,7 @@ async function putSchedule(
   const ref = { ownerId, id: request.id };
   if (definition !== undefined) {
     // A record that the topic refuses is an error now, not at the first occurrence.
-    toJobs(raftGroup, { ...ref, definition, timesMs: [0] });
+    toJobs(raftGroup, { ...ref, definition, timesMs: [0], mayRestore: true });
     await ledgers.create(ownerId, call);
   }
   const keys = [ref, { ownerId, id: CATALOG_ID }].map(toLedgerKey);

@@ -49,6 +49,7 @@ import { StateCache } from "./state_cache.ts";
 import { checkNotCompacted, findContentType } from "./stream_labels.ts";
 import { StreamTail } from "./stream_tail.ts";
 import type { StreamAppendRequest, StreamAppendResponse } from "./types.ts";
+import { requireRestored } from "../logs/restore_gate.ts";
 
 /** Maximum number of appends that wait for one stream. */
 export const STREAM_QUEUE_APPENDS_MAX = 4_096;
@@ -208,6 +209,7 @@ export class StreamAppender {
     }
     const log = describeLog(this.#raftGroup.replica, state);
     checkNotCompacted(log);
+    requireRestored(this.#raftGroup.replica, state.id);
     const { features, streamBases } = this.#raftGroup.replica;
     const served = this.#raftGroup.log(name)!;
     const read = localReader(

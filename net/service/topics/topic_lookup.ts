@@ -24,6 +24,7 @@ import {
 } from "./topic_changes.ts";
 import { getTopicEpoch } from "./topic_epochs.ts";
 import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";
+import { checkNotRestoring } from "../logs/restore_gate.ts";
 
 /** The name of a topic, or the ID of its first log. */
 export type TopicRef = string | number;
@@ -82,6 +83,11 @@ export class TopicLookup {
     const { logs, topics } = this.#node.raftGroup.replica;
     const logIds = topics.findByLog(id as LogId)?.topic.logIds ?? [];
     return logIds.map((logId) => logs.get(logId)!.sizeBytes);
+  }
+
+  /** Returns an error if a topic is being restored, and so may still lack partitions. */
+  checkNotRestoring({ id }: Pick<TopicInfo, "id">): ProglogError | undefined {
+    return checkNotRestoring(this.#node.raftGroup.replica, id as LogId);
   }
 
   /** Returns the epoch of a topic. */

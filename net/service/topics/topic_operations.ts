@@ -31,6 +31,7 @@ import {
   TopicLookup,
   type TopicRef,
 } from "./topic_lookup.ts";
+import { type ProglogError } from "../../../core/errors.ts";
 
 type TopicOperation<Request> = UnaryOperation<Plain<Request>, TopicInfo>;
 
@@ -57,6 +58,8 @@ export interface TopicOperations {
   getPartitionSizes(topic: TopicInfo): readonly number[];
   /** Returns the epoch of such a topic. */
   getEpoch(topic: Pick<TopicInfo, "id">): number;
+  /** Returns an error if a topic is being restored, and so may still lack partitions. */
+  checkNotRestoring(topic: Pick<TopicInfo, "id">): ProglogError | undefined;
   /** Like `find`, with the permission to read settings. */
   readonly findConfigs: TopicOperations["find"];
   /** Returns the retention limits of the topics that have none of their own. */
@@ -140,6 +143,7 @@ export function topicOperations(
     catchUp: () => lookup.catchUp(node.raftGroup),
     getPartitionSizes: (topic) => lookup.getPartitionSizes(topic),
     getEpoch: (topic) => lookup.getEpoch(topic),
+    checkNotRestoring: (topic) => lookup.checkNotRestoring(topic),
     findConfigs: dispatcher.unary(
       read,
       (call, refs) => lookup.find(call, refs, ["describe-configs"]),

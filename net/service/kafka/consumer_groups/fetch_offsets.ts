@@ -13,6 +13,7 @@ import {
   runScan,
 } from "./group_access.ts";
 import { authorizeGroup, identifyGroup } from "./group_store.ts";
+import { checkNotRestoring } from "../../logs/restore_gate.ts";
 
 /** A request for the offsets of one group. */
 export interface OffsetsQuery {
@@ -104,6 +105,10 @@ function* readOffsets(
     }
     const { transactions } = raftGroup.replica;
     if (requiresStable && transactions.hasPendingOffset(groupId, logId)) {
+      return { ...ref, isUnstable: true };
+    }
+    // The restore has yet to store the group's offset. Consumers retry an unstable one.
+    if (checkNotRestoring(raftGroup.replica, logId) !== undefined) {
       return { ...ref, isUnstable: true };
     }
     const committed = raftGroup.replica.consumerGroups.getResumeOffset(

@@ -264,7 +264,11 @@ export class DeadLetterWriter {
     }
     if (count === 0) return;
     write.letters = { logId, count, records: concatBytes(parts) };
-    const rejection = admitAppend(this.#options.replica, write.letters);
+    // A restore recreates dead jobs, possibly while it restores their topic too.
+    const rejection = admitAppend(this.#options.replica, {
+      ...write.letters,
+      mayRestore: true,
+    });
     if (rejection !== undefined) throw rejection;
   }
 
@@ -305,7 +309,10 @@ export class DeadLetterWriter {
     const log = await this.#ensureDeadLetterLog();
     signal.throwIfAborted();
     const append = { logId: getLogId(log), records: letter.records };
-    const rejection = admitAppend(this.#options.replica, append);
+    const rejection = admitAppend(this.#options.replica, {
+      ...append,
+      mayRestore: true,
+    });
     if (rejection !== undefined) throw rejection;
     try {
       await log.propose({

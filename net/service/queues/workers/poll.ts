@@ -16,6 +16,7 @@ import {
 import { findQueue, openQueue, requireOptions } from "../setup/open_queue.ts";
 import { createAccessCheck, watchWorkerAccess } from "./work_stream.ts";
 import type { AssignedJob, WorkerLink } from "../worker_link.ts";
+import { requireRestored } from "../../logs/restore_gate.ts";
 
 /** Maximum time that a poll waits for jobs. */
 const WAIT_MAX_MS = 60_000;
@@ -29,6 +30,7 @@ export async function takeJobs(
   const options = requireOptions(request);
   const worker = parseName(request.worker, { kind: "worker" });
   const log = openLog(raftGroup, options.log, call);
+  requireRestored(raftGroup.replica, log.state.id);
   const queue = await openQueue(raftGroup, log, { options, call });
   if (isCold(queue)) return queue;
   const access = { name: log.name, queue, call };

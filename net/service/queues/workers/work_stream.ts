@@ -27,6 +27,7 @@ import type { LeaderQueue } from "../leader_queue.ts";
 import { queueDeletedError } from "../leader_queues.ts";
 import { openQueue, requireOptions } from "../setup/open_queue.ts";
 import type { AssignedJob, JobResult, WorkerLink } from "../worker_link.ts";
+import { requireRestored } from "../../logs/restore_gate.ts";
 
 /** Serves a worker's stream on the leader, or relays it to the leader. */
 export async function serveWorkStream(
@@ -57,6 +58,7 @@ export async function serveWorkStream(
   const queue = await repeatOnLeader(raftGroup, call, () => {
     checkLogId(raftGroup, { name, id: open.logId || undefined }, call.peer);
     const log = openLog(raftGroup, name, call);
+    requireRestored(raftGroup.replica, log.state.id);
     const ref = cursorRef(log, options.queue);
     if (open.isResuming && raftGroup.replica.cursors.get(ref) === undefined) {
       throw queueDeletedError(raftGroup.replica, ref);

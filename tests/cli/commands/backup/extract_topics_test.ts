@@ -195,7 +195,7 @@ Deno.test("restore URL --topic waits for a deletion, and finds it behind later r
   await cluster.client.produce(["b"], { log: "pay" });
   await run(cluster, "topics delete pay --yes");
   const restore = `backup restore ${url} --topic pay`;
-  assert.match(await fail(cluster, restore), /does not have its deletion/);
+  assert.match(await fail(cluster, restore), /archive ends at entry/);
 
   await run(cluster, "backup set --backup-every 1s");
   for (const name of ["x", "y"]) {
@@ -206,6 +206,31 @@ Deno.test("restore URL --topic waits for a deletion, and finds it behind later r
   await waitForArchive(cluster, url);
   await run(cluster, restore);
   assert.deepEqual(await read(cluster, "pay"), ["0 a", "1 b"]);
+});
+
+Deno.test("restore URL --topic selects the topic of a name that was deleted last", async () => {
+  await using cluster = await TestCluster.start();
+  const url = `file://${cluster.directory}/archive`;
+  Deno.mkdirSync(`${cluster.directory}/archive`);
+  await run(cluster, `backup enable --archive ${url}`);
+  await run(cluster, "backup set --backup-every 1s");
+  await waitForArchive(cluster, url);
+  const restore = `backup restore ${url} --topic`;
+  await cluster.create("pay", "old");
+  await run(cluster, "topics delete pay --yes");
+  await run(cluster, `${restore} pay`);
+  await cluster.client.produce(["new"], { log: "pay" });
+  await run(cluster, "topics delete pay --yes");
+  await run(cluster, `${restore} pay=second`);
+  assert.deepEqual(await read(cluster, "second"), ["0 old", "1 new"]);
+
+  // Neither an incomplete restore nor a topic that was created again hides it.
+  const labels = { "copy.x.1": "0 0", "proglog.retention-pause": "unchecked" };
+  await cluster.client.logs.create("pay", { labels });
+  await run(cluster, "topics delete pay --yes");
+  await cluster.create("pay", "unrelated");
+  await run(cluster, `${restore} pay=third`);
+  assert.deepEqual(await read(cluster, "third"), ["0 old", "1 new"]);
 });
 
 Deno.test("restore URL --topic omits aborted, open and superseded records", async () => {

@@ -1,0 +1,77 @@
+/** Tests that clients cannot disturb, or be misled by, the restore of a topic. */
+import assert from "node:assert/strict";
+import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
+import { FETCH } from "../../../../net/protocol/kafka/messages/records.ts";
+import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
+import { TestCluster } from "../../support/cluster.ts";
+
+const [LEADER_NOT_AVAILABLE, STORAGE_ERROR] = [5, 56];
+
+async function run(cluster: TestCluster, line: string) {
+  const { code, out, err } = await cluster.run(line.split(" "));
+  assert.equal(code, 0, err);
+  return out;
+}
+
+/** Backs up the topic "mail", in which jobs 0 and 1 are done and job 2 waits. */
+async function takeBackup(source: TestCluster): Promise<string> {
+  const queue = source.client.queue("mail");
+  for (const id of ["a", "b"]) await queue.add(id, { id });
+  const worker = queue.work(() => "sent");
+  for (const id of ["a", "b"]) await queue.waitFor(id);
+  await worker.close();
+  await queue.add("c", { id: "c" });
+  await run(source, `backup take ${source.directory}/f`);
+  return `backup restore ${source.directory}/f --topic mail`;
+}
+
+Deno.test("a topic rejects its clients until its restore is complete", async () => {
+  await using source = await TestCluster.start();
+  const restore = await takeBackup(source);
+  // The queue's cursor is restored after the records, and exceeds this limit.
+  const limits = [{ subject: "*", resource: "cursors", max: 1 }];
+  await using cluster = await TestCluster.start({
+    limits,
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await cluster.create("blocker");
+  await cluster.client.cursors.put({ log: "blocker", cursor: "c", offset: 0 });
+  assert.match((await cluster.run(restore.split(" "))).err, /incomplete/);
+  await run(cluster, "topics delete blocker --yes");
+
+  for (
+    const line of ["produce --topic mail x", "consume --topic mail --cursor c"]
+  ) {
+    const { code, err } = await cluster.run([
+      ...line.split(" "),
+      "--timeout",
+      "300ms",
+    ]);
+    assert.notEqual(code, 0, line);
+    assert.match(err, /until its restore is complete/, line);
+  }
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const metadata = await kafka.request(METADATA, 9, {
+    topics: [{ name: "mail" }],
+  });
+  assert.equal(metadata.topics[0].errorCode, LEADER_NOT_AVAILABLE);
+  const { topics } = await kafka.request(FETCH, 12, {
+    topics: [{ name: "mail", partitions: [{ partitionMaxBytes: 1e6 }] }],
+    maxBytes: 1e6,
+  });
+  assert.equal(topics[0].partitions[0].errorCode, STORAGE_ERROR);
+
+  // These wait, and continue after the restore.
+  const queue = cluster.client.queue("mail");
+  const ran: string[] = [];
+  const worker = queue.work(({ data }) => void ran.push(data));
+  const added = queue.add("d", { id: "d" });
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  await run(cluster, restore);
+  await added;
+  for (const id of ["c", "d"]) await queue.waitFor(id);
+  await worker.close();
+  assert.deepEqual(ran.sort(), ["c", "d"]);
+  assert.equal((await queue.get("a"))?.result, "sent");
+  assert.deepEqual(await cluster.values("mail"), ['"a"', '"b"', '"c"', '"d"']);
+});

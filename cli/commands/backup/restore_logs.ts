@@ -22,6 +22,7 @@ import {
   PAUSE_LABEL,
   UNCHECKED,
 } from "../../../core/cluster/logs/retention_pause.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -311,7 +312,7 @@ export async function restoreLogs(
     await restoreQueueLimits(client, { ...selection, sections });
   }
   await restoreLedgers(options);
-  return await completeLogs(options);
+  return await completeLogs(options, endOffsets);
 }
 
 /** Restores job IDs and results, and then the schedules, which start to add jobs. */
@@ -347,15 +348,38 @@ function createExpanders(
  * This comes last, because a repeated restore rejects a log without its label.
  */
 async function completeLogs(
-  { client, contents, selections }: RestoreLogsOptions,
+  options: RestoreLogsOptions,
+  endOffsets: ReadonlyMap<LogId, number>,
 ): Promise<string[]> {
+  const { client, contents, selections } = options;
   const paused: string[] = [];
-  for (const { log, name } of selections) {
-    const labels = { [positionLabel(toSourceId(contents, log))]: "" };
+  // Kafka clients wait for partition 0, so it comes last.
+  for (const selection of selections.toReversed()) {
+    const { log, name } = selection;
+    const labels = {
+      [positionLabel(toSourceId(contents, log))]: "",
+      ...labelOrigin(options, selection, endOffsets.get(log.id)),
+    };
     const altered = await client.logs.alter(name, { labels });
-    if (altered.log.labels[PAUSE_LABEL] === CONFIRMED) paused.push(name);
+    if (altered.log.labels[PAUSE_LABEL] === CONFIRMED) paused.unshift(name);
   }
   return paused;
+}
+
+/**
+ * Returns the label with which a log continues a deleted topic of this cluster. A Kafka
+ * consumer that has kept running would otherwise start again from the first record.
+ */
+function labelOrigin(
+  { contents: { head, sections }, status }: SelectionContext,
+  { log, name }: LogSelection,
+  endOffset: number | undefined,
+): Record<string, string> {
+  const isSuccessor = status?.clusterId === head.clusterId && name === log.name;
+  if (!isSuccessor || endOffset === undefined) return {};
+  const firstLogId = sections.topics.findByLog(log.id)?.topic.logIds[0] ??
+    log.id;
+  return { [LOG_SETTINGS.restoredFrom.label]: `${firstLogId} ${endOffset}` };
 }
 
 /** Appends the records of a batch that the target lacks. `parts` holds them all. */

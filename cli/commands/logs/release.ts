@@ -1,6 +1,7 @@
 /** `proglog topics release`: resumes the retention that a restore has paused. */
 import {
   awaitsRelease,
+  isBeingRestored,
   PAUSE_ALL_LABEL,
   PAUSE_LABEL,
 } from "../../../core/cluster/logs/retention_pause.ts";
@@ -189,7 +190,9 @@ function selectChanges(
     const labels = new Map(Object.entries(log.labels));
     if (!log.name.startsWith(prefix ?? "")) return false;
     if (names.length === 0) {
-      return awaitsRelease({ ...log, labels }, Date.now());
+      // Releasing an incomplete restore would open a partial topic to its clients.
+      return !isBeingRestored({ labels }) &&
+        awaitsRelease({ ...log, labels }, Date.now());
     }
     return labels.has(PAUSE_LABEL) &&
       (names.includes(log.name) || names.includes(log.topic ?? log.name));

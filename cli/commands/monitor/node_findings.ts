@@ -51,7 +51,7 @@ function getRemedy(
     case "saturated":
       return "Let producers send larger batches (linger.ms), move consumers to followers (--kafka-offload), or give the node a faster core of its own. More cores do not raise this limit";
     case "retention_paused":
-      return "Read the records or raise the limits, and then run `proglog topics release --all`; --dry-run shows what that deletes";
+      return "Repeat a restore that was interrupted: its topic rejects clients until then. Otherwise read the records or raise the limits, and then run `proglog topics release --all`; --dry-run shows what that deletes";
     case "full_table":
       return getTableRemedy(table);
     case "disk_writable":

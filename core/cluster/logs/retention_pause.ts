@@ -32,8 +32,10 @@ export const UNCHECKED = "unchecked";
 /** The value of a pause that only an operator removes. */
 export const CONFIRMED = "confirmed";
 
-/** The time without an append after which an incomplete restore counts as abandoned. */
+/** The time without an append after which an incomplete copy counts as abandoned. */
 const ABANDONED_AFTER_MS = 10 * MINUTE_MS;
+/** The same for the restore of a topic, which is urgent because it blocks the clients. */
+const RESTORE_ABANDONED_AFTER_MS = MINUTE_MS / 2;
 
 /** Returns the value of the pause of all logs, if there is one. */
 export function getClusterPause(
@@ -82,8 +84,11 @@ export function awaitsRelease(
   if (pause !== UNCHECKED) return pause !== undefined;
   // The appends after the end of a copy are those of producers, which may never stop.
   const copy = parseKafkaCopyLabel(labels.get(KAFKA_COPY_LABEL));
+  const idleMaxMs = isBeingRestored({ labels })
+    ? RESTORE_ABANDONED_AFTER_MS
+    : ABANDONED_AFTER_MS;
   return (copy.isClosed && nextOffset > copy.offset) ||
-    nowMs - Math.max(createdMs, appendedMs) > ABANDONED_AFTER_MS;
+    nowMs - Math.max(createdMs, appendedMs) > idleMaxMs;
 }
 
 /** Returns the names of the logs whose pause only an operator will remove. */

@@ -271,6 +271,17 @@ export const LOG_SETTINGS = {
     permission: "admin",
     inheritedBy: [],
   },
+  /**
+   * The deleted topic that a restored log continues: the ID of that topic's first log,
+   * and the offset up to which both have the same records.
+   */
+  restoredFrom: {
+    type: "label",
+    label: "proglog.restored-from",
+    format: TEXT,
+    permission: "admin",
+    inheritedBy: [],
+  },
   /** A pause of retention in all logs. It has an effect only on the default log. */
   retentionPauseAll: {
     type: "label",

@@ -6,6 +6,7 @@
  * old offset. One that learns a new epoch asks where the old one ended (KIP-320).
  */
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { GroupReplica } from "../replica.ts";
@@ -28,7 +29,27 @@ export function getTopicEpoch(
 ): number {
   if (features.level < FEATURES.topicEpochs.level) return NO_EPOCH;
   const firstLogId = topics.findByLog(logId)?.topic.logIds[0] ?? logId;
+  return toEpoch(firstLogId);
+}
+
+function toEpoch(firstLogId: number): number {
   return EPOCH_MIN + firstLogId % EPOCH_MIN;
+}
+
+/**
+ * Returns the epoch of the deleted topic from which a log was restored, and the offset up
+ * to which both have the same records. Returns undefined for any other log.
+ */
+export function findPredecessor(
+  { logs }: Pick<GroupReplica, "logs">,
+  logId: LogId,
+): { readonly epoch: number; readonly endOffset: number } | undefined {
+  const label = logs.settings(logId)?.labels.get(
+    LOG_SETTINGS.restoredFrom.label,
+  );
+  const match = /^(\d+) (\d+)$/.exec(label ?? "");
+  if (match === null) return undefined;
+  return { epoch: toEpoch(Number(match[1])), endOffset: Number(match[2]) };
 }
 
 /** Reports whether a client's epoch belongs to another topic than `topic`. */

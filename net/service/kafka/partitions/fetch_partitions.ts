@@ -5,7 +5,11 @@ import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
 import { offsetAfter } from "../../../../core/log/record/batch_offsets.ts";
 import type { RaftGroup } from "../../raft_group.ts";
-import { isOtherEpoch, replacedTopicError } from "../../topics/topic_epochs.ts";
+import {
+  findPredecessor,
+  isOtherEpoch,
+  replacedTopicError,
+} from "../../topics/topic_epochs.ts";
 import type { Call } from "../../types.ts";
 import { FetchSession } from "./fetch_session.ts";
 import type { Fetched, FetchResult, PartitionRead } from "./fetch_types.ts";
@@ -244,7 +248,11 @@ export class PartitionFetch {
         return rangeError ??= outOfRangeError(log, offset);
       }
       if (history.staleOffsets.isStale(read, partition.logId)) {
-        return rangeError ??= staleOffsetError(read);
+        // The offset is still valid if the topic was restored.
+        const predecessor = findPredecessor(raftGroup.replica, partition.logId);
+        if (offset > (predecessor?.endOffset ?? 0)) {
+          return rangeError ??= staleOffsetError(read);
+        }
       }
       const cursor = createCursor(partition, read, request, responseBytesMax);
       cursors.push(cursor);

@@ -6,7 +6,11 @@ import { trimWithJobs } from "../../trim_jobs.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { findByRecordTime } from "../../records/record_time_search.ts";
 import { isOnlyCompacted } from "../../topics/config_mapping.ts";
-import { isOtherEpoch, NO_EPOCH } from "../../topics/topic_epochs.ts";
+import {
+  findPredecessor,
+  isOtherEpoch,
+  NO_EPOCH,
+} from "../../topics/topic_epochs.ts";
 import type { Call } from "../../types.ts";
 import {
   confirmState,
@@ -110,14 +114,21 @@ export async function findOffsets(
  * offset assumes a truncation, and continues there.
  */
 function findEpochEnd(
-  { transactions }: RaftGroup,
+  { replica, transactions }: RaftGroup,
   partition: Partition,
   epoch: number,
 ): FoundOffset | undefined {
   if (epoch === NO_EPOCH) return undefined;
   const { lowestOffset, endOffset } = partition.log;
   if (isOtherEpoch(partition, epoch)) {
-    return { offset: lowestOffset, epoch: partition.epoch };
+    const predecessor = findPredecessor(replica, partition.logId);
+    const restoredEnd = predecessor?.epoch === epoch
+      ? predecessor.endOffset
+      : 0;
+    return {
+      offset: Math.max(lowestOffset, restoredEnd),
+      epoch: partition.epoch,
+    };
   }
   // A position from another cluster or from lost history says nothing about the
   // records before the end. Its consumer must apply `auto.offset.reset` instead.

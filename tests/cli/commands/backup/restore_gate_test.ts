@@ -1,5 +1,6 @@
 /** Tests that clients cannot disturb, or be misled by, the restore of a topic. */
 import assert from "node:assert/strict";
+import { OFFSET_FOR_LEADER_EPOCH } from "../../../../net/protocol/kafka/messages/records.ts";
 import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
 import { FETCH } from "../../../../net/protocol/kafka/messages/records.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
@@ -74,4 +75,37 @@ Deno.test("a topic rejects its clients until its restore is complete", async () 
   assert.deepEqual(ran.sort(), ["c", "d"]);
   assert.equal((await queue.get("a"))?.result, "sent");
   assert.deepEqual(await cluster.values("mail"), ['"a"', '"b"', '"c"', '"d"']);
+});
+
+Deno.test("a Kafka consumer that outlives the deletion keeps its position in the restored topic", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  await cluster.create("pay", "a", "b", "c");
+  const metadata = await kafka.request(METADATA, 9, {
+    topics: [{ name: "pay" }],
+  });
+  const { leaderEpoch } = metadata.topics[0].partitions[0];
+  await run(cluster, `backup take ${cluster.directory}/f`);
+  await run(cluster, "topics delete pay --yes");
+  const fetchErrorCode = async () => {
+    const partitions = [{ fetchOffset: 3, partitionMaxBytes: 1e6 }];
+    const request = { topics: [{ name: "pay", partitions }], maxBytes: 1e6 };
+    return (await kafka.request(FETCH, 12, request)).topics[0].partitions[0]
+      .errorCode;
+  };
+  assert.notEqual(await fetchErrorCode(), 0);
+  await run(cluster, `backup restore ${cluster.directory}/f --topic pay`);
+  await cluster.client.produce(["d"], { log: "pay" });
+  const findEnd = async (leaderEpoch: number) => {
+    const topics = [{ name: "pay", partitions: [{ leaderEpoch }] }];
+    const response = await kafka.request(OFFSET_FOR_LEADER_EPOCH, 3, {
+      topics,
+    });
+    return response.topics[0].partitions[0].endOffset;
+  };
+  assert.equal(await fetchErrorCode(), 0);
+  assert.equal(await findEnd(leaderEpoch), 3);
+  assert.equal(await findEnd(leaderEpoch + 100), 0);
 });

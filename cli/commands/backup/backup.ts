@@ -101,8 +101,9 @@ function declareTakeCommand() {
     .addOption(logListOption((value) => ({ ok: true, value })))
     .addOption(
       commandLineOnly(listOption(
-        "--start <topic[:partition]=offset>",
-        "leave out the records of a partition before an offset, such as lost ones",
+        // Commander marks a value as optional if its placeholder has a square bracket.
+        "--start <topic=offset>",
+        "leave out the records before an offset, such as lost ones; write TOPIC:N=OFFSET for partition N",
         parseStart,
       )),
     )

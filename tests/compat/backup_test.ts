@@ -120,7 +120,7 @@ const SAMPLES: readonly LevelSample[] = [{
     assert.deepEqual(await read(client, "orders/1"), ["0 orders/1"]);
     await assert.rejects(
       client.logs.rename("orders/1", "x"),
-      /one of the 2 partitions/,
+      /Cannot rename only partition 1 of topic "orders", which has 2 partitions/,
     );
     await using kafka = await KafkaClient.connect(kafkaPort);
     const group = new GroupClient(kafka, "shop");

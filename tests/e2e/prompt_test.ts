@@ -26,7 +26,7 @@ const REQUIREMENTS = allOf(
 
 const PROGRAM = program().join(" ");
 const DELETE = "logs delete orders";
-const PROMPT = "Delete log orders? [y/N]";
+const PROMPT = "Delete topic orders? [y/N]";
 
 /** The files in the shell's working directory. All are executable. */
 const FILES = {

@@ -120,7 +120,7 @@ async function browse(user: Transcript, directory: string): Promise<void> {
     const page = await browser.newPage();
     await page.goto(/http:\S+/.exec(console.text)?.[0] ?? "");
     await page.getByText("All 3 nodes are up").waitFor();
-    await page.getByRole("link", { name: "Logs" }).click();
+    await page.getByRole("link", { name: "Topics" }).click();
     await page.getByRole("link", { name: "fruit", exact: true }).click();
     await page.getByText("7 plums").waitFor();
     await page.getByRole("button", { name: "New record" }).click();

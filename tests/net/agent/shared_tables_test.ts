@@ -284,7 +284,7 @@ Deno.test("a retry or requeue that fails at a limit appends no job", () =>
     },
   ));
 
-Deno.test("a dead letter that cannot be written is reported until the headroom is available", () =>
+Deno.test("a dead job that cannot be stored is reported until the headroom is available", () =>
   withTenants(
     { tableLimits: { logs: 1 } },
     async ({ other: { client }, run, scrape, lines }) => {
@@ -300,7 +300,7 @@ Deno.test("a dead letter that cannot be written is reported until the headroom i
         const { out, err } = await run(command);
         assert.match(
           out + err,
-          /1 dead letter cannot be written: Cannot create topic/,
+          /queue mail of topic jobs: 1 dead job cannot be stored: Cannot create topic/,
         );
         assert.doesNotMatch(out, /no failed jobs/);
       }
@@ -360,7 +360,7 @@ Deno.test("usage, health and doctor name the holder of a table that is 80% full"
     }
     const doctor = await run(`doctor --dir ${CERTIFICATES}`);
     assert.match(doctor.out, finding);
-    assert.match(doctor.out, /subject root: holds 1 of its quota of 1 logs/);
+    assert.match(doctor.out, /user root: holds 1 of its quota of 1 /);
     assert.match(
       (await run("usage")).out,
       /^producer_requests +\d+ +1280000 +0% +0$/m,

@@ -220,7 +220,7 @@ const TABLE: Record<string, readonly Row[]> = {
   restore: [{
     ...whole(
       "restore $D/$T.backup --log $T=new-$T",
-      /(restored, 1 record\n.*){3}/,
+      /^new-t\d+: restored, 3 records$/m,
     ),
     ...BACKUP,
   }],

@@ -2,6 +2,7 @@
  * Derives the problems of one node from its status. `proglog status` and the
  * console's header both use these checks, so this file must run in a browser.
  */
+import { formatEntryCount } from "../../core/cluster/tables.ts";
 import { quoteName } from "../../core/names.ts";
 import { DAY_MS } from "../../core/timing/time.ts";
 import { formatDuration, formatSize } from "../../core/text/units.ts";
@@ -296,9 +297,9 @@ function describeFullTable(table: NodeTable): NodeProblem {
   return {
     kind: "full_table",
     table: name,
-    summary: `${user} uses ${
-      formatUsedPercent(table)
-    } of the limit of ${limit} ${name}`,
+    summary: `${user} uses ${formatUsedPercent(table)} of the limit of ${
+      formatEntryCount(name, limit)
+    }`,
     ...(largest &&
       { detail: `${formatSubject(largest.subject)} holds ${largest.used}` }),
   };

@@ -144,3 +144,9 @@ export function isTableGrowthError(error: unknown): error is ProglogError {
   return isTableLimitError(error) ||
     (isProglogError(error) && error.details["kind"] === "memory_budget");
 }
+
+/** Formats a number of entries of a table for a sentence: "1 cursor" or "20 partitions". */
+export function formatEntryCount(table: string, count: number): string {
+  const plural = table === "logs" ? "partitions" : table;
+  return `${count} ${count === 1 ? plural.replace(/s$/, "") : plural}`;
+}

@@ -273,7 +273,7 @@ Deno.test("a retry or requeue that fails at a limit appends no job", () =>
       await new TestWorker(client).kill(1);
       const error = {
         code: "too_large",
-        message: /limit of 1 cursors .* pinned at level 6/,
+        message: /limit of 1 cursor .* pinned at level 6/,
       };
       await assert.rejects(
         client.queues.retryJobs({ ...MAIL, offsets: [0] }),
@@ -352,7 +352,7 @@ Deno.test("usage, health and doctor name the holder of a table that is 80% full"
     await filler.client.topics.create("t", { partitionCount: 15 });
     assert.doesNotMatch((await run("health")).out, /limit/);
     await run("logs create a");
-    const finding = /uses 80% of the limit of 20 logs: nobody holds 15/;
+    const finding = /uses 80% of the limit of 20 partitions: nobody holds 15/;
     for (const [command, exitCode] of [["health", 3], ["health --wait", 0]]) {
       const { code, out } = await run(command);
       assert.match(out, finding);
@@ -414,7 +414,7 @@ Deno.test("produce --follow fails at the limit of logs instead of skipping lines
       const file = `${CERTIFICATES}/lines`;
       Deno.writeTextFileSync(file, "a\n");
       const { code, err } = await run(`produce --log new --follow ${file}`);
-      assert.match(err, /limit of 1 partitions/);
+      assert.match(err, /limit of 1 partition /);
       assert.doesNotMatch(err, /skip/);
       assert.equal(code, 1);
     },

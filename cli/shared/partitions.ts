@@ -2,6 +2,8 @@
  * Finds the topic and the partition of a log. The agents report cursors and queues by
  * log, and a name such as "devices/7" is either a partition or a topic of its own.
  */
+import { findLedgerOwner } from "../../core/cluster/logs/ledger_names.ts";
+import { describeHiddenLog } from "../../core/cluster/logs/log_descriptions.ts";
 import { isProglogError } from "../../core/errors.ts";
 import {
   describePartition,
@@ -74,4 +76,41 @@ export function isOneOfSeveral(
 /** Describes the partition that a log's name suggests, for a caller that lacks the topics. */
 export function describeLogName(log: string, format?: NameFormat): string {
   return describePartition(parsePartition(log), format);
+}
+
+/** Returns the description of a log for a sentence. */
+export type LogDescriber = (log: string) => string;
+
+/**
+ * Asks the cluster for the topics of `logs`, including the owners of hidden logs. A log
+ * that the cluster does not list, or cannot list now, is described by its name alone.
+ */
+export async function lookUpDescriptions(
+  client: Pick<ProglogClient, "logs">,
+  logs: readonly string[],
+): Promise<LogDescriber> {
+  const listed = logs.length === 0 ? [] : await listLogsIfPossible(client);
+  const byId = new Map<number, LogInfo>(listed.map((it) => [it.id, it]));
+  const byName = new Map(listed.map((it) => [it.name, it]));
+  return (log) => {
+    const ownerId = findLedgerOwner(log);
+    const info = ownerId === undefined ? byName.get(log) : byId.get(ownerId);
+    if (info === undefined) return describeLogName(log);
+    const description = describePartition(toPartition(info));
+    return ownerId === undefined
+      ? description
+      : describeHiddenLog(log, description);
+  };
+}
+
+/** Lists the logs, or returns none on a failure, which must not hide the caller's result. */
+async function listLogsIfPossible(
+  { logs }: Pick<ProglogClient, "logs">,
+): Promise<LogInfo[]> {
+  try {
+    return await Array.fromAsync(logs.list());
+  } catch (error) {
+    if (isProglogError(error)) return [];
+    throw error;
+  }
 }

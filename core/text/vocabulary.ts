@@ -12,6 +12,9 @@ export const GROUP_CURSOR_PREFIX = "kafka/";
 /** The name of a topic's queue unless its workers choose another. */
 export const QUEUE_NAME_DEFAULT = "workers";
 
+/** The start of the name of every hidden log. No valid name starts with it. */
+const HIDDEN_LOG_PREFIX = ":";
+
 /** A partition of a topic. */
 export interface Partition {
   readonly topic: string;
@@ -27,25 +30,30 @@ const unquoted: NameFormat = (name) => name;
 
 /**
  * Returns the partition that the name of a log suggests. A topic may itself have a name
- * such as "sessions/42", so a caller that knows the topics passes `isTopic`.
+ * such as "sessions/42", so a caller that knows the topics passes `isTopic`. The
+ * numbers in the name of a hidden log, such as ":ledger/9", are IDs, so it is not split.
  */
 export function parsePartition(
   log: string,
   isTopic: (name: string) => boolean = () => false,
 ): Partition {
   const match = /^(.+)\/([1-9]\d{0,3})$/.exec(log);
-  if (match === null || isTopic(log)) return { topic: log, partition: 0 };
+  if (match === null || log.startsWith(HIDDEN_LOG_PREFIX) || isTopic(log)) {
+    return { topic: log, partition: 0 };
+  }
   return { topic: match[1]!, partition: Number(match[2]) };
 }
 
 /**
  * Describes a partition: "partition 1 of topic orders". Partition 0 is "topic orders",
- * unless the topic is known to have several partitions.
+ * unless the topic is known to have several partitions. A hidden log is "the job data of
+ * a topic", because its name does not tell which.
  */
 export function describePartition(
   { topic, partition, partitionCount = 1 }: Partition,
   format: NameFormat = unquoted,
 ): string {
+  if (topic.startsWith(HIDDEN_LOG_PREFIX)) return "the job data of a topic";
   const whole = `topic ${format(topic)}`;
   const isWhole = partition === 0 && partitionCount === 1;
   return isWhole ? whole : `partition ${partition} of ${whole}`;

@@ -100,7 +100,10 @@ Deno.test("repair accept-loss gives up only the entries of the lost pack", () =>
     for (const path of lost) await rm(path);
     await cluster.launch(NODE);
     await workspace.run(["backup", "verify", "--deep", ...cluster.addresses]);
-    assert.match(await cluster.run("repair", "accept-loss"), /:ledger\/2/);
+    assert.match(
+      await cluster.run("repair", "accept-loss"),
+      /lost: offsets \d+ to \d+ of the job IDs, results and schedules of topic mail$/m,
+    );
     await until(
       "the sweeper has passed the loss",
       () =>

@@ -18,6 +18,8 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
+import { lookUpDescriptions } from "../../shared/partitions.ts";
+import { describeNamedQueue } from "../../shared/queue_names.ts";
 import {
   logOption,
   partitionOption,
@@ -67,7 +69,7 @@ export function acceptLossCommand(): AnyCommand {
           dryRun: true,
         });
         return loss.lostRangeCount === 0 ? [] : [
-          ...formatLostRanges(loss),
+          ...await describeLostRanges(client, loss),
           ...await describeAffectedQueues(client, loss),
           FENCE_NOTICE,
           "Give up these records for good?",
@@ -76,7 +78,7 @@ export function acceptLossCommand(): AnyCommand {
       const advice = {
         log: unlessPartition(cmd, log),
         command: "proglog repair accept-loss",
-        purpose: "to cover all logs",
+        purpose: "to cover all topics",
       };
       await withClient(options, async (client) => {
         const loss = await withTopicWarning(
@@ -87,13 +89,23 @@ export function acceptLossCommand(): AnyCommand {
         if (options.json) {
           return printJson(toPlainJson({ ...loss, done: !dryRun }));
         }
-        for (const line of formatLoss(loss, { dryRun })) printEscaped(line);
+        const ranges = await describeLostRanges(client, loss);
+        for (const line of formatLoss(ranges, { dryRun })) printEscaped(line);
         if (!dryRun) return;
         for (const line of await describeAffectedQueues(client, loss)) {
           printEscaped(line);
         }
       });
     });
+}
+
+/** Returns the lines that list the lost offsets by topic. */
+async function describeLostRanges(
+  client: ProglogClient,
+  loss: AcceptedLoss,
+): Promise<string[]> {
+  const logs = loss.lost.map(({ log }) => log);
+  return formatLostRanges(loss, await lookUpDescriptions(client, logs));
 }
 
 /** Returns a warning for each queue that may have open jobs among the lost records. */
@@ -105,16 +117,16 @@ async function describeAffectedQueues(
   if (logs.size === 0) return [];
   return (await listQueues(client))
     .filter(({ log, open }) => logs.has(log) && open > 0)
-    .map(({ log, queue }) =>
-      `queue ${queue} of log ${log} loses its open jobs among these records`
+    .map((queue) =>
+      `${describeNamedQueue(queue)} loses its open jobs among these records`
     );
 }
 
 function formatLoss(
-  loss: AcceptedLoss,
+  ranges: readonly string[],
   { dryRun }: { readonly dryRun: boolean },
 ): string[] {
-  if (loss.lostRangeCount === 0) {
+  if (ranges.length === 0) {
     return [
       "the leader knows of no lost records",
       "it finds damage inside a pack only by reading it: run `proglog consume --consistency leader` on the range first",
@@ -124,7 +136,7 @@ function formatLoss(
     dryRun
       ? "would accept the loss of these records:"
       : "accepted the loss of these records; reading them still fails:",
-    ...formatLostRanges(loss),
+    ...ranges,
     FENCE_NOTICE,
   ];
 }

@@ -1,6 +1,10 @@
 /** `proglog backup verify` without a file: checks that the archive can restore the cluster. */
 import { formatSize } from "../../../core/text/units.ts";
-import type { AcceptedLoss, ArchiveReport } from "../../../net/client/mod.ts";
+import type {
+  AcceptedLoss,
+  ArchiveReport,
+  ProglogClient,
+} from "../../../net/client/mod.ts";
 import type { AnyCommand, Command } from "../../options/commander.ts";
 import {
   addClientOptions,
@@ -10,6 +14,10 @@ import {
 } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
+  type LogDescriber,
+  lookUpDescriptions,
+} from "../../shared/partitions.ts";
+import {
   EXIT,
   ExitError,
   printEscaped,
@@ -18,7 +26,6 @@ import {
 } from "../../terminal/output.ts";
 import { StatusLine } from "../../terminal/status_line.ts";
 import { formatRestorableRange } from "./storage_status.ts";
-import { describeLogName } from "../../shared/partitions.ts";
 
 /** Creates the former `storage verify` command, which takes no file. */
 export function verifyCommand(): AnyCommand {
@@ -46,24 +53,43 @@ export async function verifyArchive(
   options: ClientOptions,
   { deep }: { readonly deep: boolean },
 ): Promise<void> {
+  await withClient(options, async (client) => {
+    const report = await runVerification(client, { deep });
+    if (options.json) printJson(toPlainJson(report));
+    else {
+      const lost = report.problems.flatMap(({ lost }) => lost);
+      const describe = await lookUpDescriptions(
+        client,
+        lost.map(({ log }) => log),
+      );
+      for (const line of formatReport(report, describe, { deep })) {
+        printEscaped(line);
+      }
+    }
+    if (report.problemCount > 0) throw new ExitError(EXIT.failed);
+  });
+}
+
+/** Verifies the archive, and shows the progress in the status line. */
+function runVerification(
+  client: ProglogClient,
+  { deep }: { readonly deep: boolean },
+): Promise<ArchiveReport> {
   const statusLine = new StatusLine();
-  const report = await withClient(options, (client) =>
-    client.storage.verify({
-      deep,
-      onProgress: ({ doneObjects, totalObjects, doneBytes, totalBytes }) =>
-        statusLine.show(
-          `verifying: ${doneObjects} of ${totalObjects} objects, ${
-            formatSize(doneBytes)
-          } of ${formatSize(totalBytes)}`,
-        ),
-    })).finally(() => statusLine.clear());
-  if (options.json) printJson(toPlainJson(report));
-  else for (const line of formatReport(report, { deep })) printEscaped(line);
-  if (report.problemCount > 0) throw new ExitError(EXIT.failed);
+  return client.storage.verify({
+    deep,
+    onProgress: ({ doneObjects, totalObjects, doneBytes, totalBytes }) =>
+      statusLine.show(
+        `verifying: ${doneObjects} of ${totalObjects} objects, ${
+          formatSize(doneBytes)
+        } of ${formatSize(totalBytes)}`,
+      ),
+  }).finally(() => statusLine.clear());
 }
 
 function formatReport(
   report: ArchiveReport,
+  describe: LogDescriber,
   { deep }: { readonly deep: boolean },
 ): string[] {
   const verdict = deep
@@ -71,7 +97,7 @@ function formatReport(
     : "no object is missing or truncated";
   const { problems, problemCount, packCount, tailCount } = report;
   return [
-    ...problems.flatMap(formatProblem),
+    ...problems.flatMap((problem) => formatProblem(problem, describe)),
     ...formatOmitted(problemCount - problems.length, "problems"),
     `${deep ? "checked" : "listed"} ${
       formatSize(report.sizeBytes)
@@ -84,20 +110,25 @@ function formatReport(
   ];
 }
 
-function formatProblem(problem: ArchiveReport["problems"][number]): string[] {
-  return [`${problem.kind}: ${problem.message}`, ...formatLostRanges(problem)];
+function formatProblem(
+  problem: ArchiveReport["problems"][number],
+  describe: LogDescriber,
+): string[] {
+  return [
+    `${problem.kind}: ${problem.message}`,
+    ...formatLostRanges(problem, describe),
+  ];
 }
 
 /** Formats lost offsets as indented lines. */
 export function formatLostRanges(
   { lost, lostRangeCount }: AcceptedLoss,
+  describe: LogDescriber,
 ): string[] {
   return [
     ...lost.map(({ log, logId, fromOffset, endOffset }) =>
       `  lost: offsets ${fromOffset} to ${endOffset - 1} of ${
-        log === ""
-          ? `the deleted partition with ID ${logId}`
-          : describeLogName(log)
+        log === "" ? `the deleted partition with ID ${logId}` : describe(log)
       }`
     ),
     ...formatOmitted(lostRangeCount - lost.length, "ranges"),

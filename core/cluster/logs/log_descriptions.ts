@@ -46,14 +46,18 @@ export function describeLog(
   if (name === undefined) return "a deleted topic";
   const ownerId = findLedgerOwner(name);
   if (ownerId !== undefined) {
-    const content = name === ledgerName(ownerId)
-      ? "the job IDs, results and schedules"
-      : "the waiting jobs";
-    return `${content} of ${describeLog(catalog, ownerId, format)}`;
+    return describeHiddenLog(name, describeLog(catalog, ownerId, format));
   }
   const id = typeof log === "string" ? catalog.logs.findId(log) : log;
   const partition = id === undefined ? undefined : findPartition(catalog, id);
   return describePartition(partition ?? { topic: name, partition: 0 }, format);
+}
+
+/** Describes a ledger or a store, given the description of the log that owns it. */
+export function describeHiddenLog(name: string, owner: string): string {
+  return name === ledgerName(findLedgerOwner(name)!)
+    ? `the job IDs, results and schedules of ${owner}`
+    : `the waiting jobs of ${owner}`;
 }
 
 /** Describes the queue of a log: `queue "mail"` or `queue "audit" of topic "mail"`. */

@@ -15,6 +15,11 @@ export const QUEUE_NAME_DEFAULT = "workers";
 /** The start of the name of every hidden log. No valid name starts with it. */
 const HIDDEN_LOG_PREFIX = ":";
 
+/** Matches the end of a cursor's name that has only the start of a long group ID. */
+const HASH_SUFFIX_PATTERN = /-[0-9a-f]{64}$/;
+/** The number of characters at the end of that start that the cut may have damaged. */
+const CUT_CHARS_MAX = 3;
+
 /** A partition of a topic. */
 export interface Partition {
   readonly topic: string;
@@ -79,6 +84,18 @@ export function parseCursorName(name: string): string | undefined {
   return new TextDecoder().decode(bytes);
 }
 
+/** Returns the one of `groupIds` that owns the cursors or queues with a name, if any. */
+export function findOwningGroup(
+  name: string,
+  groupIds: ReadonlySet<string>,
+): string | undefined {
+  const id = parseCursorName(name);
+  if (id === undefined || groupIds.has(id)) return id;
+  if (!HASH_SUFFIX_PATTERN.test(name)) return undefined;
+  const start = id.slice(0, -CUT_CHARS_MAX);
+  return [...groupIds].find((groupId) => groupId.startsWith(start));
+}
+
 /** Describes a cursor by its stored name: "group billing" or "cursor mailer". */
 export function describeCursor(
   name: string,
@@ -111,9 +128,26 @@ export function describeQueue(
 ): string {
   const suffix = partition === 0 ? "" : ` (partition ${partition})`;
   if (queue === QUEUE_NAME_DEFAULT) return `queue ${format(topic)}${suffix}`;
+  const reader = describeQueueAlone(queue, format);
+  return `${reader} of topic ${format(topic)}${suffix}`;
+}
+
+/**
+ * Describes a queue in a message that names its topic elsewhere, or cannot name it:
+ * "the queue", "queue audit" or "share group packers".
+ */
+export function describeQueueAlone(
+  queue: string,
+  format: NameFormat = unquoted,
+): string {
+  if (queue === QUEUE_NAME_DEFAULT) return "the queue";
   const group = parseCursorName(queue);
-  const reader = group === undefined
+  return group === undefined
     ? `queue ${format(queue)}`
     : `share group ${format(group)}`;
-  return `${reader} of topic ${format(topic)}${suffix}`;
+}
+
+/** Returns a description with a capital first letter, for the start of a sentence. */
+export function capitalize(description: string): string {
+  return description.charAt(0).toUpperCase() + description.slice(1);
 }

@@ -8,6 +8,7 @@ import {
   GRANTS_ONLY,
   type ResourceSelector,
 } from "../../../core/cluster/access/types.ts";
+import { capitalize } from "../../../core/text/vocabulary.ts";
 import {
   type AccessForm,
   type Entry,
@@ -21,7 +22,7 @@ import {
 } from "./access_forms.ts";
 import { call } from "./api.ts";
 import { ChangeDialog } from "./change_dialog.ts";
-import { capitalize, errorMessage, formatCount, formatTime } from "./format.ts";
+import { errorMessage, formatCount, formatTime } from "./format.ts";
 import { usePolling } from "./polling.ts";
 import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
 import { getInputValue, html, isReadOnly, renderPollStatus } from "./view.ts";

@@ -6,6 +6,7 @@
 import type { ComponentChild, ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import {
+  capitalize,
   describeCursor,
   describePartition,
   QUEUE_NAME_DEFAULT,
@@ -15,7 +16,6 @@ import type { AffectedCursor, Plan, VoterSet } from "./messages.ts";
 import { type Locate, usePartitions } from "./partitions.ts";
 import { html } from "./view.ts";
 import {
-  capitalize,
   errorMessage,
   formatBytes,
   formatCount,

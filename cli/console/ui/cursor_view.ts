@@ -1,13 +1,15 @@
 /** The page of the cursors with one name: their lag in each partition, and their actions. */
 import { useEffect, useState } from "preact/hooks";
 import {
+  capitalize,
   describeCursor,
   describePartition,
+  findOwningGroup,
   parseCursorName,
 } from "../../../core/text/vocabulary.ts";
 import { ChangeDialog } from "./change_dialog.ts";
-import { findOwningGroup, listCursors, toLag } from "./cursor_list.ts";
-import { capitalize, compareNames } from "./format.ts";
+import { listCursors, toLag } from "./cursor_list.ts";
+import { compareNames } from "./format.ts";
 import { listGroups } from "./group_list.ts";
 import { compareByUrgency, type LagTotals, sumLags } from "./lag.ts";
 import {

@@ -105,11 +105,6 @@ export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Converts the first letter of a text to upper case. */
-export function capitalize(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1);
-}
-
 /** Formats the hidden space of a topic as a suffix of its size, or returns "" if it has none. */
 export function formatHiddenBytes(
   { hiddenBytes }: { readonly hiddenBytes?: string | undefined },

@@ -2,11 +2,11 @@
  * The list of current problems at the top of the Overview page. Causes precede their
  * symptoms: first the cluster and its nodes, then stuck queues, then jobs.
  */
+import { capitalize } from "../../../core/text/vocabulary.ts";
 import { listCredentialNotices } from "../../shared/credential_expiry.ts";
 import { listKafkaNotices } from "../../shared/kafka_notices.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 import type { Cluster } from "./cluster_state.ts";
-import { capitalize } from "./format.ts";
 import type { Queue } from "./messages.ts";
 import type { PollState } from "./polling.ts";
 import { type ProblemFilter, QueueNotices } from "./queue_problems.ts";

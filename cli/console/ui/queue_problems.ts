@@ -1,11 +1,7 @@
 /** Finds the problems of queues, and renders one notice for each kind of problem. */
 import type { ComponentChild } from "preact";
-import {
-  capitalize,
-  formatCount,
-  formatDuration,
-  pluralize,
-} from "./format.ts";
+import { capitalize } from "../../../core/text/vocabulary.ts";
+import { formatCount, formatDuration, pluralize } from "./format.ts";
 import type { Queue } from "./messages.ts";
 import {
   countDeadJobs,

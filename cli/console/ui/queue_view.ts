@@ -1,5 +1,6 @@
 /** The page of one work queue: its jobs by state, or a single job. */
 import { useState } from "preact/hooks";
+import { capitalize } from "../../../core/text/vocabulary.ts";
 import { call } from "./api.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import { findJob, getJob, isTab, type JobPage, listJobs } from "./job_api.ts";
@@ -34,7 +35,6 @@ import {
   renderTitle,
 } from "./view.ts";
 import {
-  capitalize,
   errorMessage,
   formatCount,
   formatDuration,

@@ -1,7 +1,10 @@
 /** Polls the readers of topics: groups, share groups and cursors. */
 import { useRef } from "preact/hooks";
-import { parseCursorName } from "../../../core/text/vocabulary.ts";
-import { findOwningGroup, listCursors, toLag } from "./cursor_list.ts";
+import {
+  findOwningGroup,
+  parseCursorName,
+} from "../../../core/text/vocabulary.ts";
+import { listCursors, toLag } from "./cursor_list.ts";
 import { compareNames } from "./format.ts";
 import { describeState, listGroups } from "./group_list.ts";
 import {

@@ -1,11 +1,12 @@
 /** The dialogs that move a cursor or a consumer group to another position. */
 import type { ComponentChild } from "preact";
 import { useState } from "preact/hooks";
+import { capitalize } from "../../../core/text/vocabulary.ts";
 import { HOUR_MS } from "../../../core/timing/time.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import type { Cursor, Group, GroupReset } from "./messages.ts";
 import { getInputValue, html } from "./view.ts";
-import { capitalize, formatTimeForInput, pluralize } from "./format.ts";
+import { formatTimeForInput, pluralize } from "./format.ts";
 
 interface Props {
   readonly title: string;

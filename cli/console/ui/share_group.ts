@@ -1,6 +1,6 @@
 /** The sections that only the page of a share group has: queues, dead jobs and settings. */
 import { useState } from "preact/hooks";
-import { findOwningGroup } from "./cursor_list.ts";
+import { findOwningGroup } from "../../../core/text/vocabulary.ts";
 import { pluralize } from "./format.ts";
 import { listJobs } from "./job_api.ts";
 import { type ActionResult, JobDialog, type JobRequest } from "./job_dialog.ts";

@@ -19,6 +19,7 @@ import { readList } from "../../bytes/byte_steps.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { CURSOR_COUNT_MAX, CURSORS_PER_CREATOR_MAX } from "../../limits.ts";
+import { capitalize } from "../../text/vocabulary.ts";
 import type { Steps } from "../../timing/steps.ts";
 import {
   type CursorCommand,
@@ -34,7 +35,7 @@ import type {
 } from "../replicated_state.ts";
 import { type Holdings, SubjectCounts } from "../subject_counts.ts";
 import { TABLE_LIMIT_KIND, TABLE_REMEDIES } from "../tables.ts";
-import { capitalize, describeReader } from "../logs/log_descriptions.ts";
+import { describeReader } from "../logs/log_descriptions.ts";
 
 /** The holder name of a cursor that belongs to a work queue. */
 const QUEUE_HOLDER = "workers";

@@ -9,10 +9,9 @@ import {
   describeCursor,
   describePartition,
   describeQueue,
+  describeQueueAlone,
   type NameFormat,
-  parseCursorName,
   type Partition,
-  QUEUE_NAME_DEFAULT,
 } from "../../text/vocabulary.ts";
 import { findLedgerOwner, ledgerName } from "./ledger_names.ts";
 
@@ -68,33 +67,18 @@ export function describeLogQueue(
 ): string {
   const partition = findPartition(catalog, logId);
   return partition === undefined
-    ? describeQueueName(name, format)
+    ? describeQueueAlone(name, format)
     : describeQueue(partition, name, format);
 }
 
-/**
- * Describes a queue in a message that names its topic elsewhere, or cannot name it:
- * `the queue`, `queue "audit"` or `share group "packers"`.
- */
-export function describeQueueName(
-  name: string,
-  format: NameFormat = quoteName,
-): string {
-  if (name === QUEUE_NAME_DEFAULT) return "the queue";
-  const group = parseCursorName(name);
-  return group === undefined
-    ? `queue ${format(name)}`
-    : `share group ${format(group)}`;
+/** Describes a queue without its topic: `the queue` or `share group "packers"`. */
+export function describeQueueName(name: string): string {
+  return describeQueueAlone(name, quoteName);
 }
 
 /** Describes the reader that a cursor stands for: `group "billing"` or `cursor "mailer"`. */
 export function describeReader(cursorName: string): string {
   return describeCursor(cursorName, quoteName);
-}
-
-/** Returns a description with a capital first letter, for the start of a sentence. */
-export function capitalize(description: string): string {
-  return description.charAt(0).toUpperCase() + description.slice(1);
 }
 
 function findPartition(

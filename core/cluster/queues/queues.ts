@@ -17,6 +17,7 @@ import { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { QUEUE_REASONS_MAX, QUEUE_WORKERS_MAX } from "../../limits.ts";
+import { capitalize } from "../../text/vocabulary.ts";
 import { TABLE_LIMIT_KIND } from "../tables.ts";
 import type { Steps } from "../../timing/steps.ts";
 import type { CursorRef } from "../cursors/cursor_commands.ts";
@@ -43,7 +44,7 @@ import {
   StoreSection,
   type StoreState,
 } from "./store_state.ts";
-import { capitalize, describeQueueName } from "../logs/log_descriptions.ts";
+import { describeQueueName } from "../logs/log_descriptions.ts";
 
 /** The settings of a new queue. */
 export const QUEUE_DEFAULTS: QueueSettings = {

@@ -9,10 +9,8 @@ import {
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { IDEMPOTENCY_KEY_COUNT_MAX } from "../../../core/limits.ts";
 import { DEFAULT_LOG, quoteName } from "../../../core/names.ts";
-import {
-  capitalize,
-  describeReader,
-} from "../../../core/cluster/logs/log_descriptions.ts";
+import { describeReader } from "../../../core/cluster/logs/log_descriptions.ts";
+import { capitalize } from "../../../core/text/vocabulary.ts";
 import type { TransactRequest } from "../../rpc/types.ts";
 import { ledgerMissingError } from "../ledger/types.ts";
 

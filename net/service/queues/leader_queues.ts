@@ -17,6 +17,7 @@ import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { NodeBudget } from "../../../core/node_budget.ts";
+import { capitalize } from "../../../core/text/vocabulary.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { Ledgers } from "../ledger/ledgers.ts";
@@ -28,7 +29,6 @@ import type { JobMemory } from "./dispatch/job_memory.ts";
 import { findOldestJob } from "./stats/queue_stats.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import {
-  capitalize,
   describeLogQueue,
   describeQueueName,
   type TopicCatalog,

@@ -26,10 +26,10 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { SETTINGS_ROWS_MAX } from "../../../core/limits.ts";
 import {
-  capitalize,
   describeLog,
   describeLogQueue,
 } from "../../../core/cluster/logs/log_descriptions.ts";
+import { capitalize } from "../../../core/text/vocabulary.ts";
 import { createAccessPredicate } from "../access/ownership.ts";
 import { resolveResources } from "../cursors/cursor_access.ts";
 import type { LeaderQueue } from "../queues/leader_queue.ts";

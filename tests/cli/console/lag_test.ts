@@ -1,6 +1,5 @@
 /** Tests the console's rules for lag: risk, trend, and the merging of cursors. */
 import assert from "node:assert/strict";
-import { findOwningGroup } from "../../../cli/console/ui/cursor_list.ts";
 import {
   describeOverrides,
   describeState,
@@ -15,6 +14,7 @@ import {
   toReaders,
   trackReaders,
 } from "../../../cli/console/ui/reader_list.ts";
+import { findOwningGroup } from "../../../core/text/vocabulary.ts";
 import { toCursorName } from "../../../net/group_cursor_names.ts";
 import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
 

@@ -11,6 +11,7 @@ import {
   getResultTtlMs,
 } from "../../../../core/cluster/queues/queue_limits.ts";
 import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
+import { capitalize } from "../../../../core/text/vocabulary.ts";
 import { JobStore } from "../store/job_store.ts";
 import type { StoredJob } from "../store/store_format.ts";
 import {
@@ -21,7 +22,6 @@ import { ProglogError } from "../../../../core/errors.ts";
 import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
 import type { NewRecord } from "../../../../core/log/record/record.ts";
 import {
-  capitalize,
   describeLog,
   describeLogQueue,
 } from "../../../../core/cluster/logs/log_descriptions.ts";

@@ -15,6 +15,7 @@ import {
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { capitalize } from "../../../../core/text/vocabulary.ts";
 import type { Call } from "../../types.ts";
 import {
   cursorRef,
@@ -37,7 +38,6 @@ import { EarlierReplacements } from "./earlier_replacements.ts";
 import { executeChange } from "../../requests/level_raise.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 import {
-  capitalize,
   describeLog,
   describeLogQueue,
   describeReader,

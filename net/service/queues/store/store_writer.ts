@@ -9,12 +9,10 @@ import {
   outcomeOf,
   ProglogError,
 } from "../../../../core/errors.ts";
+import { capitalize } from "../../../../core/text/vocabulary.ts";
 import { sleep } from "../../../../core/timing/time.ts";
 import type { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
-import {
-  capitalize,
-  describeQueueName,
-} from "../../../../core/cluster/logs/log_descriptions.ts";
+import { describeQueueName } from "../../../../core/cluster/logs/log_descriptions.ts";
 import type { JobStore } from "./job_store.ts";
 import { type ChainCache, KeyChains } from "./key_chains.ts";
 import { StoreWrite, type StoreWriteHost } from "./store_write.ts";

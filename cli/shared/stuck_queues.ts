@@ -9,6 +9,10 @@ import {
   type Partition,
 } from "../../core/text/vocabulary.ts";
 
+/** The remedy for a stuck queue. */
+export const STUCK_QUEUE_REMEDY =
+  "Restart its workers. If it stays stuck, elect another leader with `proglog cluster transfer-leader`, or restart a single node";
+
 /** The time for which a job must have been ready. */
 const READY_MIN_MS = MINUTE_MS;
 /** The time between the two listings. A worker is idle briefly between two jobs. */

@@ -12,7 +12,10 @@ import {
   type QueueFinding,
 } from "../../shared/queue_findings.ts";
 import { listQueues } from "../../shared/queue_table.ts";
-import { findStuckQueues } from "../../shared/stuck_queues.ts";
+import {
+  findStuckQueues,
+  STUCK_QUEUE_REMEDY,
+} from "../../shared/stuck_queues.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 import type { Finding } from "./finding.ts";
 
@@ -77,8 +80,7 @@ function toFinding(problem: string): Finding {
     severity: "care",
     node: "",
     problem,
-    remedy:
-      "Restart its workers. If it stays stuck, elect another leader with `proglog cluster transfer-leader`, or restart a single node",
+    remedy: STUCK_QUEUE_REMEDY,
     queue: true,
   };
 }

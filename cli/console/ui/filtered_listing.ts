@@ -3,23 +3,19 @@
  * checks the user's rules, so it does not reveal whether anything hidden exists.
  */
 import type { ComponentChild } from "preact";
-import { formatResource } from "../../../core/cluster/access/notation.ts";
-import type { ResourceSelector } from "../../../core/cluster/access/types.ts";
+import {
+  findMissingPermissions,
+  toReaderPermissions,
+  toViewPermission,
+} from "../../shared/listing_permissions.ts";
 import { call } from "./api.ts";
 import { usePolling } from "./polling.ts";
 import { html } from "./view.ts";
 
 const POLL_INTERVAL_MS = 60_000;
-const ANY_NAME = { name: "", isPrefix: true } as const;
 
 /** The kind of resource in a listing. Topics have the kind "log". */
 type ListedKind = "log" | "group" | "cursor" | "queue" | "transaction";
-
-/** A permission that a listing needs in order to be complete. */
-interface ListingPermission {
-  readonly action: "describe" | "consume";
-  readonly resource: ResourceSelector;
-}
 
 /**
  * The permissions that the user lacks for a complete listing. It is undefined until the
@@ -32,7 +28,7 @@ export function useMissingPermissions(
   kinds: readonly ListedKind[],
   topic = "",
 ): MissingPermissions {
-  const load = () => findMissing(listPermissions(kinds, topic));
+  const load = () => findMissing(kinds, topic);
   return usePolling(load, POLL_INTERVAL_MS, [topic]).data;
 }
 
@@ -60,34 +56,17 @@ export function describeEmptyListing(
     : `You can see no ${plural} with your permissions.`;
 }
 
-function listPermissions(
+function findMissing(
   kinds: readonly ListedKind[],
   topic: string,
-): ListingPermission[] {
-  const log = { name: topic, isPrefix: topic === "" };
-  return kinds.flatMap((kind): ListingPermission[] =>
-    kind === "cursor" || kind === "queue"
-      ? [
-        { action: "consume", resource: { kind: "log", ...log } },
-        { action: "describe", resource: { kind, ...ANY_NAME, log } },
-      ]
-      : [{ action: "describe", resource: { kind, ...ANY_NAME } }]
-  );
-}
-
-async function findMissing(
-  permissions: readonly ListingPermission[],
 ): Promise<string[]> {
-  const answers = await Promise.all(
-    permissions.map((permission) =>
-      call<{ isAllowed: boolean }>("proglog.v1.Access/Explain", permission)
-    ),
+  const permissions = kinds.flatMap((kind) =>
+    kind === "cursor" || kind === "queue"
+      ? toReaderPermissions([kind], topic === "" ? undefined : topic)
+      : [toViewPermission(kind)]
   );
-  const denied = permissions.filter((_, index) => !answers[index]!.isAllowed);
-  // By default, reading a topic is enough to see its cursors and queues.
-  const lacksTopics = denied.some(({ action }) => action === "consume");
-  const names = denied
-    .filter(({ resource }) => !lacksTopics || resource.log === undefined)
-    .map(({ action, resource }) => `${action}:${formatResource(resource)}`);
-  return [...new Set(names)];
+  return findMissingPermissions(
+    permissions,
+    (it) => call<{ isAllowed: boolean }>("proglog.v1.Access/Explain", it),
+  );
 }

@@ -5,6 +5,7 @@
 import { capitalize } from "../../../core/text/vocabulary.ts";
 import { listCredentialNotices } from "../../shared/credential_expiry.ts";
 import { listKafkaNotices } from "../../shared/kafka_notices.ts";
+import { STUCK_QUEUE_REMEDY } from "../../shared/stuck_queues.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 import type { Cluster } from "./cluster_state.ts";
 import type { Queue } from "./messages.ts";
@@ -12,9 +13,6 @@ import type { PollState } from "./polling.ts";
 import { type ProblemFilter, QueueNotices } from "./queue_problems.ts";
 import { type Finding, useReport } from "./report.ts";
 import { html, renderFailure, renderInlineCode } from "./view.ts";
-
-const STUCK_QUEUE_REMEDY =
-  "Restart its workers. If it stays stuck, make another node the leader, or restart a single node";
 
 /** Problems that have one remedy. */
 export interface MergedFinding extends Pick<Finding, "severity" | "remedy"> {

@@ -61,3 +61,13 @@ Deno.test("describeQueue() and formatQueueTitle() name a queue by its topic", ()
     "queue mail (partition 2)",
   );
 });
+
+Deno.test("describePartition() does not take the IDs of a hidden log for a partition", () => {
+  for (const log of [":ledger/2", ":store/2/7"]) {
+    assert.deepEqual(parsePartition(log), { topic: log, partition: 0 });
+    assert.equal(
+      describePartition(parsePartition(log)),
+      "the job data of a topic",
+    );
+  }
+});

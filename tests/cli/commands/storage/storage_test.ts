@@ -271,7 +271,7 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
   await cluster.client.queues.put({ log: "orders", queue: "mail" });
   assert.match(
     (await acceptLoss("--dry-run")).out,
-    /^would .*\n {2}lost: offsets 0 to 2 of topic orders$[^]*^queue mail of log orders loses its open jobs/m,
+    /^would .*\n {2}lost: offsets 0 to 2 of topic orders$[^]*^queue mail of topic orders loses its open jobs/m,
   );
   await cluster.client.cursors.delete({ log: "orders", cursor: "mail" });
   assert.equal((await cluster.run(["health"])).code, 3);

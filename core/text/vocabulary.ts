@@ -59,9 +59,19 @@ export function describePartition(
   format: NameFormat = unquoted,
 ): string {
   if (topic.startsWith(HIDDEN_LOG_PREFIX)) return "the job data of a topic";
-  const whole = `topic ${format(topic)}`;
-  const isWhole = partition === 0 && partitionCount === 1;
-  return isWhole ? whole : `partition ${partition} of ${whole}`;
+  return partition === 0 && partitionCount === 1
+    ? `topic ${format(topic)}`
+    : `partition ${partition} of topic ${format(topic)}`;
+}
+
+/**
+ * Describes a partition of a Kafka topic whose partition count is unknown. It gives the
+ * number even for partition 0, so that a message does not seem to cover the whole topic.
+ */
+export function describeKafkaPartition(
+  { topic, partition }: Partition,
+): string {
+  return describePartition({ topic, partition, partitionCount: Infinity });
 }
 
 /**

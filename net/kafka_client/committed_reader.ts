@@ -15,13 +15,14 @@ import {
   ProglogError,
 } from "../../core/errors.ts";
 import * as format from "../../core/log/kafka/batch_format.ts";
+import { describeKafkaPartition } from "../../core/text/vocabulary.ts";
 import { sleep } from "../../core/timing/time.ts";
 import { createScheduler } from "../os/clock.ts";
 import { FETCH } from "../protocol/kafka/messages/records.ts";
 import { crc32c } from "../protocol/kafka/records/crc32c.ts";
 import type { ValueOf } from "../protocol/kafka/schema.ts";
 import { toReadError } from "./errors.ts";
-import { formatPartition, getLeaderEpoch, sendToLeaders } from "./leaders.ts";
+import { getLeaderEpoch, sendToLeaders, toPartitionKey } from "./leaders.ts";
 import { listEnds, READ_COMMITTED } from "./list_ends.ts";
 import type * as kafka from "./types.ts";
 
@@ -87,7 +88,7 @@ export class CommittedReader {
     const states = positions.map(({ topic, partition, offset }) => {
       const topicId = metadata.topics.get(topic)?.id ?? "";
       const state = { ...NEW_STATE, topic, topicId, partition, offset };
-      const key = `${topicId}/${formatPartition(state)}`;
+      const key = `${topicId}/${toPartitionKey(state)}`;
       const known = this.#states.getOrInsert(key, state);
       if (known.offset !== offset) Object.assign(known, { offset, epoch: -1 });
       const leaderEpoch = getLeaderEpoch(metadata, known);
@@ -282,6 +283,8 @@ function outOfRangeError(
 }
 
 function readError(code: ErrorCode, p: Position, reason: string): ProglogError {
-  const subject = `${formatPartition(p)} of the source at offset ${p.offset}`;
+  const subject = `${
+    describeKafkaPartition(p)
+  } on the source at offset ${p.offset}`;
   return new ProglogError(code, `Cannot read ${subject}: ${reason}`);
 }

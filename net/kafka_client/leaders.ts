@@ -1,11 +1,12 @@
 /** Sends requests about partitions to the brokers that lead them. */
 import { isProglogError, type ProglogError } from "../../core/errors.ts";
+import { describeKafkaPartition } from "../../core/text/vocabulary.ts";
 import { KAFKA_ERROR } from "../protocol/kafka/error_codes.ts";
 import { toReadError } from "./errors.ts";
 import type { ClusterMetadata, TopicPartition } from "./types.ts";
 
-/** Returns the name of a partition in messages, such as `orders/3`. */
-export function formatPartition({ topic, partition }: TopicPartition): string {
+/** Returns the key of a partition in maps, such as `orders/3`. */
+export function toPartitionKey({ topic, partition }: TopicPartition): string {
   return `${topic}/${partition}`;
 }
 
@@ -64,15 +65,15 @@ export async function sendToLeaders<
       }
     } catch (error) {
       if (!isProglogError(error) || error.code === "cancelled") throw error;
-      for (const p of led) results.set(formatPartition(p), error);
+      for (const p of led) results.set(toPartitionKey(p), error);
     }
   }));
   return partitions.map((p) => {
-    const row = results.get(formatPartition(p));
+    const row = results.get(toPartitionKey(p));
     if (isProglogError(row) || row?.errorCode === 0) return row;
     const code = row?.errorCode || topics.get(p.topic)?.errorCode ||
       KAFKA_ERROR.LEADER_NOT_AVAILABLE;
-    return toReadError(code, `read ${formatPartition(p)}`);
+    return toReadError(code, `read ${describeKafkaPartition(p)}`);
   });
 }
 

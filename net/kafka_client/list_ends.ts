@@ -1,7 +1,8 @@
 /** Lists the offsets at which the partitions of a Kafka cluster start and end. */
 import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { describeKafkaPartition } from "../../core/text/vocabulary.ts";
 import { LIST_OFFSETS } from "../protocol/kafka/messages/records.ts";
-import { formatPartition, sendToLeaders, toRequestTopics } from "./leaders.ts";
+import { sendToLeaders, toRequestTopics } from "./leaders.ts";
 import type * as kafka from "./types.ts";
 
 /** The timestamps with which ListOffsets selects the start and the end. */
@@ -92,7 +93,7 @@ export async function listOffsets(
   return rows.map((row, n) => {
     if (isProglogError(row)) return row;
     if (Number.isSafeInteger(row.offset)) return row.offset;
-    const name = formatPartition(wanted[n]!);
+    const name = describeKafkaPartition(wanted[n]!);
     const message = `Cannot read ${name}: its offsets exceed 2^53`;
     return new ProglogError("invalid_argument", message);
   });

@@ -4,6 +4,7 @@ import type { CommittedOffset } from "../../../core/cluster/groups/consumer_grou
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { COMMIT_METADATA_LENGTH_MAX } from "../../../core/limits.ts";
+import { describeKafkaPartition } from "../../../core/text/vocabulary.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import * as commits from "../kafka/consumer_groups/commit_offsets.ts";
@@ -137,17 +138,21 @@ async function importGroup(
   };
 }
 
-function missingPartitionError({ topic, partition }: Partition): ProglogError {
+function missingPartitionError(partition: Partition): ProglogError {
   return new ProglogError(
     "not_found",
-    `Cannot store its offset in ${topic}/${partition}: the partition does not exist`,
+    `Cannot store its offset in ${
+      describeKafkaPartition(partition)
+    }: the partition does not exist`,
   );
 }
 
-function metadataError({ topic, partition }: Partition): ProglogError {
+function metadataError(partition: Partition): ProglogError {
   return new ProglogError(
     "too_large",
-    `Cannot store its offset in ${topic}/${partition}: the metadata exceeds ${COMMIT_METADATA_LENGTH_MAX} characters. Reset the group to that offset on the source, which removes the metadata`,
+    `Cannot store its offset in ${
+      describeKafkaPartition(partition)
+    }: the metadata exceeds ${COMMIT_METADATA_LENGTH_MAX} characters. Reset the group to that offset on the source, which removes the metadata`,
   );
 }
 

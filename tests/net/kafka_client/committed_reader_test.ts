@@ -112,7 +112,7 @@ Deno.test("CommittedReader reports each fault for its partition alone", async ()
   const results = await fetch([1, 1, 1, 4, 1, 1, 1, 1]);
   assert.deepEqual(listOffsets(results.pop()), [1, 2]);
   const expected = [
-    ["corrupt", /t\/0 of the source at offset 1: .*CRC/],
+    ["corrupt", /partition 0 of topic t on the source at offset 1: .*CRC/],
     ["invalid_argument", /t\/1 .* message formats 0 and 1/],
     ["offset_out_of_range", /t\/2 .* retention .* before 2/],
     ["conflict", /t\/3 .* truncated .* ends at 3/],

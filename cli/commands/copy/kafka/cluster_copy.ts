@@ -16,6 +16,7 @@
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { isOutage } from "../../../../core/outcomes.ts";
+import { type Partition } from "../../../../core/text/vocabulary.ts";
 import { forEachConcurrently } from "../../../../core/timing/concurrency.ts";
 import { CommittedReader } from "../../../../net/kafka_client/committed_reader.ts";
 import {
@@ -295,19 +296,21 @@ export class ClusterCopy {
   async findStaleGroups(): Promise<void> {
     const { sourceOffsets, outages } = this.groups;
     if (outages.length > 0) return;
-    const stale = new Map<string, string[]>();
+    const stale = new Map<string, Partition[]>();
     await this.forEachTopic(async ({ target, partitions }) => {
       for (const partition of partitions) {
         if (partition.state === "unchecked") continue;
         for (const name of await listImportedGroups(target, partition)) {
-          const key = toKey(partition);
-          if (sourceOffsets.get(name)?.has(key)) continue;
-          stale.getOrInsert(name, []).push(key);
+          if (sourceOffsets.get(name)?.has(toKey(partition))) continue;
+          stale.getOrInsert(name, []).push(partition);
         }
       }
     });
     this.#staleGroups = [...stale.keys()].sort().map((name) => {
-      const message = describeStale(stale.get(name)!.sort());
+      const partitions = stale.get(name)!.sort((a, b) =>
+        a.topic.localeCompare(b.topic) || a.partition - b.partition
+      );
+      const message = describeStale(partitions);
       return { kind: "group", name, message, isBlocking: false };
     });
   }

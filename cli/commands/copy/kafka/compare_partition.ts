@@ -16,6 +16,10 @@
  * could replace a producer's value with an older one.
  */
 import { ProglogError } from "../../../../core/errors.ts";
+import {
+  capitalize,
+  describeKafkaPartition,
+} from "../../../../core/text/vocabulary.ts";
 import { RecordScan, type Sides } from "./record_scan.ts";
 
 /** The initial totals of a partition. Counts and checksums omit explained orphans. */
@@ -253,7 +257,8 @@ function differ(
   reason: string,
   cause: "compaction" | "gap" | "unknown" = "unknown",
 ): ProglogError {
-  const message =
-    `${topic}/${partition} differs at offset ${offset}: ${reason}`;
+  const message = `${
+    capitalize(describeKafkaPartition({ topic, partition }))
+  } differs at offset ${offset}: ${reason}`;
   return new ProglogError("conflict", message, { details: { offset, cause } });
 }

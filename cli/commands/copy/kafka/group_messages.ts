@@ -1,4 +1,8 @@
 /** Formats the problems and the notices of one group of a copy from Kafka. */
+import {
+  describeKafkaPartition,
+  type Partition,
+} from "../../../../core/text/vocabulary.ts";
 import { formatCommand } from "../../../text/command_line.ts";
 import { formatNames } from "../../../text/names.ts";
 import type {
@@ -88,15 +92,15 @@ export function describeUnplacedLoss(
   partitions: readonly UnplacedPartition[],
 ): string | undefined {
   if (partitions.length === 0) return undefined;
-  const keys = formatNames(partitions.map(toKey), partitions.length);
+  const names = formatPartitions(partitions);
   const reset = formatReset({ ...partitions[0]!, name, resetTo: "earliest" });
   const others = partitions.length > 1 ? ", and likewise in the others" : "";
-  return `It has no offset in ${keys}, where the target has deleted records that the source still has. Let it read them on the source, or skip them with ${reset}${others}`;
+  return `It has no offset in ${names}, where the target has deleted records that the source still has. Let it read them on the source, or skip them with ${reset}${others}`;
 }
 
 /** Returns the notice of a group whose offsets in some partitions only the target has. */
-export function describeStale(partitions: readonly string[]): string {
-  const names = formatNames(partitions, partitions.length);
+export function describeStale(partitions: readonly Partition[]): string {
+  const names = formatPartitions(partitions);
   return `The target has copied offsets of it that the source no longer shows, in ${names}, and its consumers would continue at those. If that is not intended, change them with \`proglog groups reset\` on the target`;
 }
 
@@ -104,10 +108,9 @@ export function describeStale(partitions: readonly string[]): string {
 export function describeExceeded(
   { planned }: PlannedGroup,
 ): string | undefined {
-  const keys = planned.filter((it) => it.isBeyondEnd && !isTruncated(it))
-    .map(toKey);
-  if (keys.length === 0) return undefined;
-  const names = formatNames(keys, keys.length);
+  const exceeded = planned.filter((it) => it.isBeyondEnd && !isTruncated(it));
+  if (exceeded.length === 0) return undefined;
+  const names = formatPartitions(exceeded);
   return `Its offset is beyond the source's end in ${names}, so it skips new records if they arrive before its consumers start, as on Kafka. Reset it on the source, and copy again`;
 }
 
@@ -198,13 +201,15 @@ export function describeOvertaken(
   if (item === undefined) return undefined;
   const more = others.length === 0
     ? ""
-    : `. Its offsets in ${
-      formatNames(others.map(toKey), others.length)
-    } are affected too`;
+    : `. Its offsets in ${formatPartitions(others)} are affected too`;
   const { records, resetTo, isFinal } = item.loss!;
   const remedy = isFinal ? "Skip" : "Let it read them on the source, or skip";
   const reset = formatReset({ ...item, name, resetTo });
   return `It is at offset ${item.offset} of ${
-    toKey(item)
+    describeKafkaPartition(item)
   }, but the target has deleted ${records}. ${remedy} all that the target has deleted with ${reset}${more}`;
+}
+
+function formatPartitions(partitions: readonly Partition[]): string {
+  return formatNames(partitions.map(describeKafkaPartition), partitions.length);
 }

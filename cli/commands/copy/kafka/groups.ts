@@ -21,6 +21,7 @@
  * 6. A topic gets no records while a moved offset beyond its end would skip some of them.
  */
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
+import { describeKafkaPartition } from "../../../../core/text/vocabulary.ts";
 import type { ClusterMetadata } from "../../../../net/kafka_client/types.ts";
 import { findEarlyInputs, findOffsetsBeyondEnd } from "./early_consumers.ts";
 import {
@@ -355,7 +356,10 @@ async function checkUnmoved(
   const open = unplaced.filter((it) =>
     onSource.has(toKey(it)) || findOffset(positions, it) === undefined
   );
-  addProblem(result, { name, message: describeUnplaced(open.map(toKey)) });
+  addProblem(result, {
+    name,
+    message: describeUnplaced(open.map(describeKafkaPartition)),
+  });
   // `addGroup` reports the loss of an offset that the source has.
   const lossy = open.filter((it) => it.hasLoss && !onSource.has(toKey(it)));
   const loss = describeUnplacedLoss(name, lossy);
@@ -375,7 +379,10 @@ async function checkMoved(
   const missing = unplaced.filter((it) =>
     findOffset(positions, it) === undefined
   );
-  addProblem(result, { name, message: describeUnplaced(missing.map(toKey)) });
+  addProblem(result, {
+    name,
+    message: describeUnplaced(missing.map(describeKafkaPartition)),
+  });
 }
 
 /** Reports an application whose state and offsets on the target are from different times. */

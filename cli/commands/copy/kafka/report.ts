@@ -1,5 +1,6 @@
 /** Prints the output of a copy from Kafka. Lists are cut short, except with --json. */
 import { formatSize } from "../../../../core/text/units.ts";
+import { describeKafkaPartition } from "../../../../core/text/vocabulary.ts";
 import {
   EXIT,
   printEscaped,
@@ -14,7 +15,6 @@ import { AWAITS_TOPICS, IN_TRANSACTION } from "./group_messages.ts";
 import type { CopiedGroup } from "./groups.ts";
 import type { PartitionCopy } from "./partition_copy.ts";
 import type { Plan } from "./plan.ts";
-import { toKey } from "./source_groups.ts";
 import { addTargetFlags } from "../../../shared/target_flags.ts";
 import { splitSteps } from "./steps.ts";
 import { RESTORE_REPLICAS } from "./topic_messages.ts";
@@ -129,7 +129,7 @@ function describeDeleted({ partitions }: ClusterCopy): string {
     ];
     return parts.length === 0
       ? []
-      : `${toKey(partition)} (${parts.join("; ")})`;
+      : `${describeKafkaPartition(partition)} (${parts.join("; ")})`;
   });
   if (ranges.length === 0) return "";
   return `, except those that it has deleted in ${

@@ -1,6 +1,7 @@
 /** Reads the consumer groups of a Kafka cluster, with their offsets. */
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { decodeSubscription } from "../../../../core/kafka/consumer_protocol.ts";
+import { describeKafkaPartition } from "../../../../core/text/vocabulary.ts";
 import { toSourceError } from "../../../../net/kafka_client/errors.ts";
 import type {
   ClusterMetadata,
@@ -94,7 +95,10 @@ export async function* readGroups(
   );
   if (partition >= 0) {
     const reason = "it has no leader, or its leader has just changed";
-    yield missingGroups(`${OFFSETS_TOPIC}/${partition}`, reason);
+    yield missingGroups(
+      describeKafkaPartition({ topic: OFFSETS_TOPIC, partition }),
+      reason,
+    );
   }
 }
 

@@ -107,7 +107,10 @@ Deno.test("ClusterCopy", async (t) => {
     const [first] = source.add("offline", batches(0, 2), batches(0, 2));
     first.leaderId = -1;
     const copy = await start("offline");
-    assert.match(await advance(copy), /^blocked\noffline: .*offline\/0/);
+    assert.match(
+      await advance(copy),
+      /^blocked\noffline: .*partition 0 of topic offline/,
+    );
     assert.ok(!copy.isSettled);
     assert.deepEqual(copy.listFindings({ omitsOutages: true }).problems, []);
     assert.equal(await ends("offline"), "0-0 0-2");
@@ -547,7 +550,7 @@ Deno.test("ClusterCopy", async (t) => {
     partition.startOffset = 2;
     assert.match(
       await advance(copy),
-      /^blocked\n.*__consumer_offsets\/0 are not/,
+      /^blocked\n.*partition 0 of topic __consumer_offsets are not/,
     );
     assert.equal(await ends("lost-groups"), "0-4");
     coordinator.leaderId = 1;

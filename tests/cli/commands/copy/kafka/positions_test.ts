@@ -84,13 +84,13 @@ Deno.test("the positions of groups in a copy", async (t) => {
       source.groups.set("resets", new Map([["reset/0", 3]]));
       assert.match(
         await run("reset"),
-        /^can_switch\nresets: .* in reset\/0, reset\/1, reset\/2, so /,
+        /^can_switch\nresets: .* in partition 0 of topic reset, partition 1 of topic reset, partition 2 of topic reset, so /,
       );
       const moved = { topics: ["reset"], partitions: [0], offset: 9 };
       await client.groups.reset("resets", moved);
       assert.match(
         await run("reset"),
-        /^can_switch\nresets: .* in reset\/1, reset\/2, so /,
+        /^can_switch\nresets: .* in partition 1 of topic reset, partition 2 of topic reset, so /,
       );
       source.groups.delete("resets");
     },
@@ -215,7 +215,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
       source.metadata.set("meta", "é".repeat(4_097));
       assert.match(
         await run("meta"),
-        /^blocked\nmeta: .*meta\/0.*4096 characters/,
+        /^blocked\nmeta: .*partition 0 of topic meta.*4096 characters/,
       );
       source.groups.delete("meta");
     },
@@ -417,7 +417,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
     source.groups.set("beyond", new Map([["beyond/0", 5]]));
     assert.match(
       await run("beyond"),
-      /^can_switch\nbeyond: .*beyond the source's end in beyond\/0/,
+      /^can_switch\nbeyond: .*beyond the source's end in partition 0 of topic beyond/,
     );
     source.groups.delete("beyond");
   });
@@ -522,7 +522,10 @@ Deno.test("the positions of groups in a copy", async (t) => {
     await advance(copy);
     await client.topics.delete("absent");
     await copy.copyExtras();
-    assert.match(copy.groups.problems[0].message, /its offset in absent\/0: /);
+    assert.match(
+      copy.groups.problems[0].message,
+      /its offset in partition 0 of topic absent: /,
+    );
     source.groups.delete("absent");
   });
 
@@ -743,7 +746,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
     await copy.findStaleGroups();
     assert.match(
       await advance(copy),
-      /^can_switch\ndropped: .*no longer shows, in stale\/0, .*$/,
+      /^can_switch\ndropped: .*no longer shows, in partition 0 of topic stale, .*$/,
     );
   });
 });

@@ -573,7 +573,7 @@ Deno.test("the remedies of a copy", async (t) => {
       }
       assert.match(
         await run("twice"),
-        /of twice\/0, .* in twice\/1 are affected/,
+        /of partition 0 of topic twice, .* in partition 1 of topic twice are affected/,
       );
       source.groups.delete("idle");
     },

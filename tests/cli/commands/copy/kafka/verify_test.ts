@@ -276,7 +276,11 @@ Deno.test("verifyCopy()", async (t) => {
           assert.equal(result.error?.code, "conflict");
           assert.match(
             result.error.message,
-            new RegExp(`^t${n}/0 differs at offset ${row.differs[0]}: `),
+            new RegExp(
+              `^Partition 0 of topic t${n} differs at offset ${
+                row.differs[0]
+              }: `,
+            ),
           );
           assert.match(result.error.message, row.differs[1]);
         }

@@ -120,7 +120,8 @@ const SAMPLES: readonly LevelSample[] = [{
     assert.deepEqual(await read(client, "orders/1"), ["0 orders/1"]);
     await assert.rejects(
       client.logs.rename("orders/1", "x"),
-      /Cannot rename only partition 1 of topic "orders", which has 2 partitions/,
+      // The agents may be those of the release, whose wording differs.
+      /Cannot rename .* 2 partitions/,
     );
     await using kafka = await KafkaClient.connect(kafkaPort);
     const group = new GroupClient(kafka, "shop");

@@ -300,7 +300,7 @@ Deno.test("a dead job that cannot be stored is reported until the headroom is av
         const { out, err } = await run(command);
         assert.match(
           out + err,
-          /queue mail of topic jobs: 1 dead job cannot be stored: Cannot create topic/,
+          /1 dead job cannot be stored: Cannot create topic/,
         );
         assert.doesNotMatch(out, /no failed jobs/);
       }

@@ -113,11 +113,11 @@ Deno.test("CommittedReader reports each fault for its partition alone", async ()
   assert.deepEqual(listOffsets(results.pop()), [1, 2]);
   const expected = [
     ["corrupt", /partition 0 of topic t on the source at offset 1: .*CRC/],
-    ["invalid_argument", /t\/1 .* message formats 0 and 1/],
-    ["offset_out_of_range", /t\/2 .* retention .* before 2/],
-    ["conflict", /t\/3 .* truncated .* ends at 3/],
-    ["permission_denied", /t\/4/],
-    ["unavailable", /t\/5/],
+    ["invalid_argument", /partition 1 of topic t .* message formats 0 and 1/],
+    ["offset_out_of_range", /partition 2 of topic t .* retention .* before 2/],
+    ["conflict", /partition 3 of topic t .* truncated .* ends at 3/],
+    ["permission_denied", /partition 4 of topic t/],
+    ["unavailable", /partition 5 of topic t/],
     ["unavailable", /down/],
   ];
   expected.forEach(([code, pattern], n) => {

@@ -337,7 +337,10 @@ Deno.test("ClusterCopy", async (t) => {
       offsets.set("purged/0", 5);
       const copy = await start("purged");
       assert.equal(await advance(copy), "can_switch");
-      assert.match(judge(copy).text, /deleted in purged.0 \(offsets 0 to 4\)$/);
+      assert.match(
+        judge(copy).text,
+        /deleted in partition 0 of topic purged \(offsets 0 to 4\)$/,
+      );
     },
   );
 

@@ -89,7 +89,7 @@ Deno.test("ClusterCopy and another run", async (t) => {
       assert.match(await advance(copy), /^can_switch/);
       assert.match(
         judge(copy).text,
-        /deleted in thinned.0 \(2 by compaction\)\. /,
+        /deleted in partition 0 of topic thinned \(2 by compaction\)\. /,
       );
     },
   );

@@ -8,6 +8,17 @@ import {
   formatTransferReason,
   LOG_MESSAGES,
 } from "../../../net/telemetry/log_messages.ts";
+import {
+  describeDepartures,
+  findDepartures,
+  findLeaderLoss,
+  formatNodesWithVerb,
+  type LeaderTerm,
+  MEMBER_FAILED,
+  MEMBER_GONE_MESSAGES,
+  MEMBER_JOINED,
+  MEMBER_LEFT,
+} from "./leaderless_periods.ts";
 import { explainOutages } from "./outage_explanations.ts";
 import { explainDeletions, explainStorage } from "./storage_explanations.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
@@ -25,36 +36,23 @@ export interface Explanation {
   readonly evidence: readonly TimelineEvent[];
 }
 
-/** A Raft term and its leader. */
-interface LeaderTerm {
-  readonly leader: string;
-  readonly term: number;
-  /** When the first node reported this leader. */
-  readonly timeMs: number;
-}
-
-/** How far before an election to search for the events that caused it. */
+/** How far before the loss of a leader to search for the events that caused it. */
 const LOOKBACK_MS = 30_000;
 /**
- * How far after an election to search for evidence. The search for a stall has no
- * limit, because a process logs it only when it resumes.
+ * How far after an election to search for reports of earlier problems. The search for a
+ * stall has no limit, because a process logs it only when it resumes.
  */
 const LOOKAHEAD_MS = 30_000;
+/** The shortest period without a leader that is an incident of its own. */
+const LEADERLESS_MIN_MS = 5_000;
 const SLOW_SYNC_THRESHOLD_MS = 500;
 /**
  * Tolerance for clock skew and logging delay when matching an event to an
  * election.
  */
 const TOLERANCE_MS = 5_000;
-/** The messages that the gossip layer logs when a member's state changes. */
-const MEMBER_FAILED = "member failed";
-const MEMBER_LEFT = "member leave";
-const MEMBER_GONE_MESSAGES: ReadonlySet<string> = new Set([
-  MEMBER_FAILED,
-  MEMBER_LEFT,
-]);
 const MEMBER_SEEN_RUNNING_MESSAGES: ReadonlySet<string> = new Set([
-  "member join",
+  MEMBER_JOINED,
   "member update",
   MEMBER_LEFT,
 ]);
@@ -74,9 +72,9 @@ export function explain(timeline: Timeline): Explanation[] {
   const terms = findLeaderTerms(timeline.events);
   const changes = terms.flatMap((term, n) => {
     const previous = terms[n - 1];
-    return previous === undefined
-      ? []
-      : [explainLeaderChange(previous, term, timeline)];
+    return previous === undefined ? [] : explainLeaderChange(
+      toLeaderChange({ previous, current: term }, timeline),
+    );
   });
   const explained = new Set(changes.flatMap(({ evidence }) => evidence));
   const stalls = explainStalls(timeline.events).filter(({ evidence }) =>
@@ -104,18 +102,15 @@ function explainMissingLeader(events: readonly TimelineEvent[]): Explanation[] {
     message === LOG_MESSAGES.campaigning
   );
   if (campaign === undefined) return [];
-  const departures = laterEvents.filter(({ message }) =>
-    MEMBER_GONE_MESSAGES.has(message)
-  );
-  const nodes = new Set(departures.map(({ fields }) => fields["member"]));
+  const departures = findDepartures(laterEvents, campaign.timeMs);
   return [{
     timeMs: campaign.timeMs,
     incident:
       `${campaign.node} stood for election, and no node has reported a leader since`,
-    cause: nodes.size === 0
+    cause: departures.length === 0
       ? "no log line shows one; `proglog status` shows which nodes are missing"
-      : `${[...nodes].join(" and ")} stopped responding`,
-    ...(nodes.size === 0 && { isCauseUnknown: true }),
+      : describeDepartures(departures),
+    ...(departures.length === 0 && { isCauseUnknown: true }),
     evidence: [campaign, ...departures],
   }];
 }
@@ -154,28 +149,111 @@ function mapNodeNames(events: readonly TimelineEvent[]): Map<unknown, string> {
   return names;
 }
 
-function explainLeaderChange(
-  previous: LeaderTerm,
-  current: LeaderTerm,
-  timeline: Timeline,
-): Explanation {
-  const incident = previous.leader === current.leader
-    ? `${current.leader} was elected again (term ${current.term})`
-    : `${current.leader} took over from ${previous.leader} (term ${current.term})`;
-  const nearbyEvents = timeline.events.filter(({ timeMs }) =>
-    timeMs >= Math.max(previous.timeMs, current.timeMs - LOOKBACK_MS) &&
-    timeMs <= current.timeMs + LOOKAHEAD_MS
-  );
-  const result = findCause({ previous, current, nearbyEvents, timeline });
-  return { timeMs: current.timeMs, incident, ...result };
-}
-
 /** A leader change, with the events around it. */
 interface LeaderChange {
   readonly previous: LeaderTerm;
   readonly current: LeaderTerm;
+  /** The first event that shows that the previous term had lost its leader. */
+  readonly loss: TimelineEvent | undefined;
+  /** The events from shortly before the loss until shortly after the election. */
+  readonly surroundingEvents: readonly TimelineEvent[];
+  /** Those of the surrounding events that can be evidence of the cause. */
   readonly nearbyEvents: readonly TimelineEvent[];
   readonly timeline: Timeline;
+}
+
+function toLeaderChange(
+  terms: Pick<LeaderChange, "previous" | "current">,
+  timeline: Timeline,
+): LeaderChange {
+  const { previous, current } = terms;
+  const loss = findLeaderLoss(timeline.events, terms);
+  const fromMs = Math.max(
+    previous.timeMs,
+    (loss ?? current).timeMs - LOOKBACK_MS,
+  );
+  const surroundingEvents = timeline.events.filter(({ timeMs }) =>
+    timeMs >= fromMs && timeMs <= current.timeMs + LOOKAHEAD_MS
+  );
+  const change = { previous, current, loss, surroundingEvents, timeline };
+  const nearbyEvents = surroundingEvents.filter((event) =>
+    event.timeMs <= current.timeMs || isLateReport(event, change)
+  );
+  return { ...change, nearbyEvents };
+}
+
+/**
+ * Reports whether an event that was logged after an election can describe something that
+ * began before it. A stall, a sync and a transfer are logged when they end, gossip needs
+ * time to detect a failure, and an old leader may be the last to learn of the election.
+ */
+function isLateReport(
+  { message, node, fields, timeMs }: TimelineEvent,
+  { previous, current, surroundingEvents }: Omit<LeaderChange, "nearbyEvents">,
+): boolean {
+  if (
+    message === LOG_MESSAGES.processStalled ||
+    message === LOG_MESSAGES.slowSyncs
+  ) {
+    return timeMs - Number(fields["took_ms"] ?? fields["last_ms"]) <=
+      current.timeMs;
+  }
+  if (timeMs > current.timeMs + TOLERANCE_MS) return false;
+  // The winner was leading by then, so its own step-down or departure is a new incident.
+  const isReplaced = previous.leader !== current.leader;
+  if (message === MEMBER_LEFT) {
+    return isReplaced && fields["member"] === previous.leader;
+  }
+  if (message !== LOG_MESSAGES.steppedDown) return true;
+  const hasLedAgain = surroundingEvents.some((event) =>
+    event.message === LOG_MESSAGES.leaderChanged && event.timeMs <= timeMs &&
+    event.fields["leader"] === node &&
+    Number(event.fields["term"]) >= current.term
+  );
+  return !hasLedAgain;
+}
+
+/** Explains an election, and the period without a leader before it if that was long. */
+function explainLeaderChange(change: LeaderChange): Explanation[] {
+  const { previous, current, loss } = change;
+  const incident = previous.leader === current.leader
+    ? `${current.leader} was elected again (term ${current.term})`
+    : `${current.leader} took over from ${previous.leader} (term ${current.term})`;
+  const election = { timeMs: current.timeMs, incident, ...findCause(change) };
+  if (loss === undefined || current.timeMs - loss.timeMs < LEADERLESS_MIN_MS) {
+    return [election];
+  }
+  return [{
+    timeMs: loss.timeMs,
+    incident: `the cluster had no leader for ${
+      formatDuration(current.timeMs - loss.timeMs)
+    }`,
+    ...findLeaderlessCause(change, loss),
+  }, election];
+}
+
+/** Returns the reason why no leader was elected after `loss`. */
+function findLeaderlessCause(
+  change: LeaderChange,
+  loss: TimelineEvent,
+): CauseWithEvidence {
+  // In a partition each side reports the other as failed, so use one node's view.
+  const reports = change.nearbyEvents.filter(({ node, timeMs }) =>
+    node === loss.node && timeMs < change.current.timeMs
+  );
+  const departures = findDepartures(reports, loss.timeMs);
+  const nodeCount = 1 + findOtherNodes(change).size;
+  if (nodeCount - departures.length < majority(nodeCount)) {
+    const cause = `${
+      describeDepartures(departures)
+    }: ${loss.node} had no majority`;
+    return { cause, evidence: [...departures, loss] };
+  }
+  return detectLostMajority(change) ?? {
+    cause: "no log line shows that a majority of the nodes was down",
+    isCauseUnknown: true,
+    evidence: [loss],
+  };
 }
 
 type CauseWithEvidence = Pick<
@@ -206,9 +284,10 @@ function detectDeliberateChange(
   { previous, current, nearbyEvents }: LeaderChange,
 ): CauseWithEvidence | undefined {
   const oldLeader = previous.leader;
-  const adminEvents = nearbyEvents.filter(({ message, timeMs }) =>
-    message === LOG_MESSAGES.adminCall &&
-    timeMs <= current.timeMs + TOLERANCE_MS
+  // A call that failed, or after which the same node led, has moved nothing.
+  const adminEvents = nearbyEvents.filter(({ message, fields }) =>
+    message === LOG_MESSAGES.adminCall && oldLeader !== current.leader &&
+    (fields["outcome"] ?? "done") === "done"
   );
   // A transfer is logged when it completes. Ignore one that is closer in time
   // to the previous election, because it caused that election.
@@ -243,7 +322,6 @@ function detectDeliberateChange(
     Number(fields["term"]) > current.term
   );
   const leaveEvent = nearbyEvents.find(({ message, fields, timeMs }) =>
-    timeMs <= current.timeMs + TOLERANCE_MS &&
     timeMs < (comeback?.timeMs ?? Infinity) &&
     message === MEMBER_LEFT && fields["member"] === oldLeader
   );
@@ -320,9 +398,8 @@ function detectCrash(change: LeaderChange): CauseWithEvidence | undefined {
     return undefined;
   }
   const evidence = nearbyEvents.filter(({ message, fields, timeMs }) =>
-    timeMs <= current.timeMs + TOLERANCE_MS &&
-    (message === LOG_MESSAGES.campaigning ||
-      message === MEMBER_FAILED && fields["member"] === oldLeader)
+    message === LOG_MESSAGES.campaigning && timeMs <= current.timeMs ||
+    message === MEMBER_FAILED && fields["member"] === oldLeader
   );
   // A leader that has handed over was running at the election, whatever happened later.
   if (findHandoverRequest(change) !== undefined) return undefined;
@@ -438,59 +515,46 @@ function detectLostMajority(
 }
 
 /**
- * Finds the members of `nodes` that were down or stalled when the old leader
+ * Finds the members of `nodes` that were shut down, down or stalled when the old leader
  * stepped down.
  */
 function findUnavailableNodes(
   change: LeaderChange,
   nodes: ReadonlySet<string>,
 ) {
-  const { previous, current, nearbyEvents, timeline } = change;
-  const stepDownEvent = nearbyEvents.find(({ message, node, timeMs }) =>
-    message === LOG_MESSAGES.steppedDown && node === previous.leader &&
-    timeMs <= current.timeMs
+  const { current, loss, nearbyEvents, timeline } = change;
+  const stepDowns = loss?.message === LOG_MESSAGES.steppedDown ? [loss] : [];
+  const atMs = stepDowns[0]?.timeMs ?? current.timeMs;
+  const departures = findDepartures(nearbyEvents, atMs);
+  const getMember = ({ fields }: TimelineEvent) => String(fields["member"]);
+  const shutdowns = departures.filter((event) =>
+    event.message === MEMBER_LEFT && nodes.has(getMember(event))
   );
-  const atMs = stepDownEvent?.timeMs ?? current.timeMs;
-  // Ignore departures that gossip reported well after the election: such a node
-  // may still have voted.
-  const isGone = ({ message, fields, timeMs }: TimelineEvent, node: string) =>
-    MEMBER_GONE_MESSAGES.has(message) && fields["member"] === node &&
-    timeMs <= current.timeMs + TOLERANCE_MS;
-  const downNodes = [...nodes].filter((node) =>
+  const others = nodes.difference(new Set(shutdowns.map(getMember)));
+  const downNodes = [...others].filter((node) =>
     hasExited(node, { atMs, current, timeline }) &&
-    (nearbyEvents.some((event) => isGone(event, node)) ||
+    (departures.some((event) => getMember(event) === node) ||
       (timeline.startedMs.get(node) ?? Infinity) <=
         current.timeMs + TOLERANCE_MS)
   );
   const stalls = timeline.events.filter((event) =>
-    nodes.has(event.node) && !downNodes.includes(event.node) &&
+    others.has(event.node) && !downNodes.includes(event.node) &&
     isStallAt(event, atMs)
   );
   const stalledNodes = [...new Set(stalls.map(({ node }) => node))];
   const description = [
+    ...shutdowns.length === 0 ? [] : [describeDepartures(shutdowns)],
     ...downNodes.length === 0 ? [] : [`${formatNodesWithVerb(downNodes)} down`],
     ...stalledNodes.length === 0
       ? []
       : [`${stalledNodes.join(" and ")} stalled`],
   ].join(", and ");
-  const departureEvents = nearbyEvents.filter((event) =>
-    downNodes.some((node) => isGone(event, node))
-  );
-  const evidence = [
-    ...stepDownEvent === undefined ? [] : [stepDownEvent],
-    ...departureEvents,
-    ...stalls,
-  ];
+  const failures = departures.filter((it) => downNodes.includes(getMember(it)));
   return {
     description,
-    evidence,
-    count: downNodes.length + stalledNodes.length,
+    evidence: [...shutdowns, ...stepDowns, ...failures, ...stalls],
+    count: shutdowns.length + downNodes.length + stalledNodes.length,
   };
-}
-
-/** Formats nodes as the subject of a sentence: "b was" or "b and c were". */
-function formatNodesWithVerb(nodes: readonly string[]): string {
-  return `${nodes.join(" and ")} ${nodes.length === 1 ? "was" : "were"}`;
 }
 
 /**
@@ -498,7 +562,7 @@ function formatNodesWithVerb(nodes: readonly string[]): string {
  * that failed or left around the election.
  */
 function findOtherNodes(change: LeaderChange): ReadonlySet<string> {
-  const departedNodes = change.nearbyEvents.filter(({ message }) =>
+  const departedNodes = change.surroundingEvents.filter(({ message }) =>
     MEMBER_GONE_MESSAGES.has(message)
   )
     .map(({ fields }) => String(fields["member"]));
@@ -589,7 +653,8 @@ function detectStall(
   { previous, current, timeline }: LeaderChange,
 ): CauseWithEvidence | undefined {
   const stallEvent = timeline.events.find((event) =>
-    event.node === previous.leader && isStallAt(event, current.timeMs)
+    event.node === previous.leader && isStallAt(event, current.timeMs) &&
+    event.timeMs - Number(event.fields["took_ms"]) <= current.timeMs
   );
   if (stallEvent === undefined) return undefined;
   const seconds = Number(stallEvent.fields["took_ms"]) / 1_000;

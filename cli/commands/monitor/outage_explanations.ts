@@ -1,5 +1,6 @@
 /** Finds the outages of nodes in the log events of the other nodes. */
 import { formatDuration } from "../../../core/text/units.ts";
+import { MEMBER_FAILED, MEMBER_JOINED } from "./leaderless_periods.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 
 /** The time around an election in which an outage is taken for its cause. */
@@ -33,10 +34,10 @@ function findOutages(events: readonly TimelineEvent[]): Outage[] {
   for (const event of events) {
     const node = String(event.fields["member"]);
     const outage = ongoing.get(node);
-    if (outage === undefined && event.message === "member failed") {
+    if (outage === undefined && event.message === MEMBER_FAILED) {
       outages.push({ node, start: event });
       ongoing.set(node, outages.at(-1)!);
-    } else if (outage !== undefined && event.message === "member join") {
+    } else if (outage !== undefined && event.message === MEMBER_JOINED) {
       outage.end = event;
       ongoing.delete(node);
     }

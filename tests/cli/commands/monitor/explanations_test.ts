@@ -557,3 +557,81 @@ Deno.test("orderTimes() moves events out of the future of a corrected clock", ()
     7,
   ]);
 });
+
+/** Explains the lines that follow the first election, in a cluster of a, b and c. */
+function explainAfterFirstElection(lines: readonly Line[], started: Started) {
+  const events = [...FIRST_ELECTION, ...lines].map((
+    [atS, node, message, fields = {}],
+  ) => ({ timeMs: atS * 1_000, node, message, fields }));
+  const startedMs = new Map(
+    Object.entries(started).map(([node, atS]) => [node, atS * 1_000]),
+  );
+  return explain({ events, startedMs });
+}
+
+const SHUT_DOWN_MAJORITY: readonly Line[] = [
+  [10, "a", "member leave", { member: "b" }],
+  [10.1, "a", "member leave", { member: "c" }],
+  [11, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+  [12, "a", "standing for election", { term: 1 }],
+  [40, "a", "member join", { member: "b" }],
+  [61, "a", "leader changed", { leader: "a", term: 2 }],
+];
+
+Deno.test("explain() lists a period without a leader, and attributes it and the election to the shutdowns", () => {
+  const laterOutage: Line[] = [
+    [63, "a", "member leave", { member: "b" }],
+    [64, "a", "stepped down", { reason: "quorum_lost", term: 2 }],
+  ];
+  const cases: [Line[], Started][] = [[[], { a: -1, b: 39 }], [laterOutage, {
+    a: -1,
+  }]];
+  for (const [later, started] of cases) {
+    const explanations = explainAfterFirstElection([
+      ...SHUT_DOWN_MAJORITY,
+      ...later,
+    ], started);
+    assert.deepEqual(explanations.map((it) => `${it.incident}: ${it.cause}`), [
+      "the cluster had no leader for 50 s: b and c were shut down: a had no majority",
+      "a was elected again (term 2): b and c were shut down: a had no majority",
+    ]);
+    const evidence = explanations.flatMap(({ evidence }) => evidence);
+    assert.ok(evidence.every(({ timeMs }) => timeMs < 61_000));
+  }
+});
+
+Deno.test("explain() lists a period without a leader after the leader and a follower have stopped", () => {
+  const [period] = explainAfterFirstElection([
+    [10, "b", "member leave", { member: "a" }],
+    [11, "b", "standing for election", { term: 1 }],
+    [15, "b", "member failed", { member: "c" }],
+    [61, "b", "leader changed", { leader: "a", term: 2 }],
+  ], { a: 60, b: -1 });
+  assert.equal(period.incident, "the cluster had no leader for 50 s");
+  assert.match(period.cause, /^a was shut down, and c stopped responding/);
+});
+
+Deno.test("explain() does not take the campaign of an isolated follower for a period without a leader", () => {
+  const explanations = explainAfterFirstElection([
+    [10, "c", "standing for election", { term: 1 }],
+    ...SECOND_ELECTION,
+  ], { a: -1, b: -1, c: -1 });
+  assert.deepEqual(explanations.map(({ incident }) => incident), [
+    "b took over from a (term 2)",
+  ]);
+});
+
+Deno.test("explain() does not attribute an election to later events or to a failed transfer", () => {
+  const unrelated: Line[] = [
+    [116, "a", "stepped down", { reason: "quorum_lost", term: 3 }],
+    [103, "a", "syncs of the log are slow", { last_ms: 900 }],
+    [104, "a", "the process stood still", { took_ms: 1_500 }],
+    [99, "a", "an operator's call", {
+      act: "TransferLeader",
+      outcome: "INVALID_ARGUMENT",
+    }],
+  ];
+  for (const line of unrelated) {
+    assert.match(findCause([line]), /no log line shows why$/, line[2]);
+  }
+});

@@ -1,0 +1,93 @@
+/** Finds the periods without a leader, and the nodes that were absent from them. */
+import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
+import type { TimelineEvent } from "./timeline.ts";
+
+/** A Raft term and its leader. */
+export interface LeaderTerm {
+  readonly leader: string;
+  readonly term: number;
+  /** When the first node reported this leader. */
+  readonly timeMs: number;
+}
+
+/** The messages that the gossip layer logs when a member's state changes. */
+export const MEMBER_FAILED = "member failed";
+export const MEMBER_LEFT = "member leave";
+export const MEMBER_JOINED = "member join";
+export const MEMBER_GONE_MESSAGES: ReadonlySet<string> = new Set([
+  MEMBER_FAILED,
+  MEMBER_LEFT,
+]);
+/** The longest time between a campaign and the report that the leader is gone. */
+const DETECTION_DELAY_MS = 30_000;
+
+/**
+ * Returns the first event that shows that a term had lost its leader: the leader's
+ * step-down, or else a campaign that lasted until the next election. A campaign alone
+ * is weak evidence, because an isolated follower also campaigns. It counts only if it
+ * succeeded, or if the leader was reported gone.
+ */
+export function findLeaderLoss(
+  events: readonly TimelineEvent[],
+  { previous, current }: Record<"previous" | "current", LeaderTerm>,
+): TimelineEvent | undefined {
+  const during = events.filter(({ timeMs }) =>
+    timeMs >= previous.timeMs && timeMs < current.timeMs
+  );
+  const stepDown = during.findLast(({ message, node }) =>
+    message === LOG_MESSAGES.steppedDown && node === previous.leader
+  );
+  const isLeaderGone = (campaign: TimelineEvent) =>
+    during.some(({ message, fields, timeMs }) =>
+      MEMBER_GONE_MESSAGES.has(message) &&
+      fields["member"] === previous.leader &&
+      Math.abs(timeMs - campaign.timeMs) <= DETECTION_DELAY_MS
+    );
+  const hasFoundLeader = (campaign: TimelineEvent) =>
+    during.some(({ message, node, timeMs }) =>
+      message === LOG_MESSAGES.leaderChanged && node === campaign.node &&
+      timeMs > campaign.timeMs
+    );
+  return stepDown ??
+    during.find((event) =>
+      event.message === LOG_MESSAGES.campaigning && !hasFoundLeader(event) &&
+      (event.node === current.leader || isLeaderGone(event))
+    );
+}
+
+/** Returns the latest departure of each node, unless the node was back by `atMs`. */
+export function findDepartures(
+  events: readonly TimelineEvent[],
+  atMs: number,
+): TimelineEvent[] {
+  const departures = new Map<unknown, TimelineEvent>();
+  for (const event of events) {
+    const { message, fields: { member }, timeMs } = event;
+    if (MEMBER_GONE_MESSAGES.has(message)) departures.set(member, event);
+    else if (message === MEMBER_JOINED && timeMs <= atMs) {
+      departures.delete(member);
+    }
+  }
+  return [...departures.values()];
+}
+
+/** Describes departures: "a was shut down, and b stopped responding". */
+export function describeDepartures(
+  departures: readonly TimelineEvent[],
+): string {
+  const [left = [], failed = []] = [MEMBER_LEFT, MEMBER_FAILED].map((kind) =>
+    departures.filter(({ message }) => message === kind)
+      .map(({ fields }) => String(fields["member"]))
+  );
+  return [
+    ...left.length === 0 ? [] : [`${formatNodesWithVerb(left)} shut down`],
+    ...failed.length === 0
+      ? []
+      : [`${failed.join(" and ")} stopped responding`],
+  ].join(", and ");
+}
+
+/** Formats nodes as the subject of a sentence: "b was" or "b and c were". */
+export function formatNodesWithVerb(nodes: readonly string[]): string {
+  return `${nodes.join(" and ")} ${nodes.length === 1 ? "was" : "were"}`;
+}

@@ -46,7 +46,11 @@ import type {
   ReconcileResult,
 } from "./reconcile_types.ts";
 import { formatRejection } from "../cluster/retention/plan.ts";
-import { checkAutomaticRemoval, planRemoval } from "./removal.ts";
+import {
+  checkAutomaticRemoval,
+  planRemoval,
+  type RemovalPlan,
+} from "./removal.ts";
 import {
   CONTACT_TIMEOUT_MS,
   createContactCheck,
@@ -55,6 +59,7 @@ import {
   hasQuorum,
 } from "../cluster/voter_set.ts";
 import { mayHaveOnlyCopy } from "../text/elections.ts";
+import { formatDuration } from "../text/units.ts";
 
 /**
  * Returns the next configuration change, if any, the findings to report, and
@@ -190,7 +195,7 @@ function decideRemoval(
 ): Decision {
   const reason = findRemovalReason(context, member, findings);
   if (reason === undefined) return NO_CHANGE;
-  const { gossip, raft, state } = context;
+  const { gossip, raft } = context;
   const plan = planRemoval(raft, member, { gossip, living: "removed" });
   const { name: node } = member;
   const text = formatRejection(plan);
@@ -198,9 +203,7 @@ function decideRemoval(
     findings.push({ kind: "would_cost_quorum", node, text });
     return NO_CHANGE;
   }
-  const keepReason = mayHaveOnlyCopy(raft.possibleLoss, node)
-    ? "it may have the only copy of records that a forced election has lost; see `proglog doctor`"
-    : checkAutomaticRemoval(plan, state);
+  const keepReason = findKeepReason(context, plan);
   if (keepReason === undefined) {
     return { change: { kind: "remove", id: member.id }, reason };
   }
@@ -211,6 +214,16 @@ function decideRemoval(
       `Node ${node} is gone and stays a ${member.role}, because ${keepReason}`,
   });
   return NO_CHANGE;
+}
+
+/** Returns the reason why an absent member is not removed automatically, if any. */
+function findKeepReason(
+  { raft, state }: Context,
+  plan: RemovalPlan,
+): string | undefined {
+  return mayHaveOnlyCopy(raft.possibleLoss, plan.member.name)
+    ? "it may have the only copy of records that a forced election has lost; see `proglog doctor`"
+    : checkAutomaticRemoval(plan, state);
 }
 
 /** Returns the reason for removing a member, or undefined if it should stay. */
@@ -230,7 +243,7 @@ function findRemovalReason(
     noContactThresholdMs,
   } = context.config;
   if (context.isInContact(member.id)) {
-    if (isLeaving) findings.push(createLeftFinding(member, leaveGracePeriodMs));
+    if (isLeaving) findings.push(createLeftFinding(context, member));
     return undefined;
   }
   const replacement = findReplacement(context, member);
@@ -252,7 +265,7 @@ function findRemovalReason(
   }
   findings.push(
     isLeaving
-      ? createLeftFinding(member, leaveGracePeriodMs)
+      ? createLeftFinding(context, member)
       : createFailedFinding(member),
   );
   return undefined;
@@ -268,9 +281,16 @@ function silenceMs({ raft }: Context, { id }: Member): number {
   return raft.peers.find((peer) => peer.id === id)?.silentMs ?? 0;
 }
 
-function createLeftFinding({ name: node }: Member, graceMs: number): Finding {
-  const text =
-    `Node ${node} has left and will be removed unless it returns within ${graceMs} ms`;
+function createLeftFinding(context: Context, member: Member): Finding {
+  const { raft, gossip, config } = context;
+  const { name: node, role } = member;
+  const plan = planRemoval(raft, member, { gossip, living: "removed" });
+  const keepReason = findKeepReason(context, plan);
+  const text = keepReason === undefined
+    ? `Node ${node} has left and will be removed unless it returns within ${
+      formatDuration(config.leaveGracePeriodMs)
+    }`
+    : `Node ${node} has left and stays a ${role}, because ${keepReason}`;
   return { kind: "left", node, text };
 }
 

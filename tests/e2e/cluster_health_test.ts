@@ -111,6 +111,29 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
         await load.check();
       },
     );
+
+    await t.step(
+      "drain and transfer-leader take a stopped node into account",
+      async () => {
+        const leader = await cluster.leader();
+        const stopped = cluster.names.find((name) => name !== leader)!;
+        await cluster.agent(stopped).stop("SIGTERM");
+        const { address } = cluster.agent(leader);
+        const runOnLeader = (line: string) =>
+          workspace.run(["cluster", ...line.split(" "), ...address]);
+        const transfer = await runOnLeader(`transfer-leader --to ${stopped}`);
+        assert.equal(transfer.code, 1);
+        assert.match(transfer.stderr, /: it is down/);
+        const dryRun = await runOnLeader("drain --dry-run");
+        assert.match(
+          dryRun.stdout,
+          /^would drain node .*would end the majority/s,
+        );
+        const { code, stdout } = await runOnLeader("drain");
+        assert.equal(code, 0);
+        assert.match(stdout, /is drained\nWARNING: .* would end the majority/);
+      },
+    );
   });
 });
 

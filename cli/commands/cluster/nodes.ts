@@ -4,6 +4,7 @@
  */
 import { TAG_DISK } from "../../../net/agent/unfit_leader.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { Plan } from "../../../net/client/mod.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
   findReachableNode,
@@ -20,6 +21,7 @@ import {
   addDryRunOption,
   addPlanOptions,
   confirmPlan,
+  formatPlan,
   printPlan,
   readMode,
   runPlan,
@@ -112,10 +114,15 @@ export function drainCommand(): AnyCommand {
         drained: shouldApply && !end,
         leads: isStillLeader,
       };
-      if (options.json || !shouldApply) {
-        return printPlan(plan, { ...options, extraFields });
+      if (options.json) return printPlan(plan, { ...options, extraFields });
+      if (!shouldApply) {
+        return formatDrainPlan(plan, { nodeName, end }).forEach((line) =>
+          printEscaped(line)
+        );
       }
       printEscaped(`${nodeName} is ${end ? "back in service" : "drained"}`);
+      const warning = describeMajorityLoss(plan, nodeName);
+      if (warning !== undefined) printEscaped(warning);
       for (const remark of plan.remarks) printNotice(remark);
       if (isStillLeader) {
         printNotice(
@@ -123,6 +130,36 @@ export function drainCommand(): AnyCommand {
         );
       }
     });
+}
+
+/** Formats the dry run of a drain. The agent's plan is that of the stop that may follow. */
+function formatDrainPlan(
+  plan: Plan,
+  { nodeName, end }: { readonly nodeName: string; readonly end: boolean },
+): string[] {
+  if (end) return [`would return node ${nodeName} to service`];
+  const change =
+    `drain node ${nodeName}, which keeps running; if you then stop it:`;
+  const warning = describeMajorityLoss(plan, nodeName);
+  return [
+    ...formatPlan({ ...plan, change }),
+    ...warning === undefined ? [] : [warning],
+  ];
+}
+
+/** Returns a warning if the other voters would have no majority without the node. */
+function describeMajorityLoss(
+  { voters }: Plan,
+  nodeName: string,
+): string | undefined {
+  if (voters === undefined) return undefined;
+  const { voters: names, reachable, quorum } = voters.after;
+  // A sole voter has no other node to wait for.
+  if (reachable >= quorum || names.length === 1) return undefined;
+  const remedy = quorum < names.length
+    ? "Start the other nodes first"
+    : "Add a node first, or expect an outage";
+  return `WARNING: stopping ${nodeName} now would end the majority, and all writes would fail. ${remedy}`;
 }
 
 /** Returns options that connect only to the named node, or `options` without a name. */

@@ -2,7 +2,10 @@
  * Implements the cluster operations that run on the leader's replica:
  * transferring leadership, stepping down, and removing a member.
  */
-import type { GossipLiveness } from "../../../core/membership/node_view.ts";
+import {
+  type GossipLiveness,
+  TAG_NODE_ID,
+} from "../../../core/membership/node_view.ts";
 import {
   type Plan,
   throwIfRejected,
@@ -92,7 +95,7 @@ export async function transferLeader(
   if (expiredIds.has(target)) {
     throw invalidArgumentError(`${messagePrefix}: its certificate has expired`);
   }
-  await waitForContact(replica, target, host);
+  await waitForContact(replica, { target, messagePrefix }, { host, members });
   const healthReport = replica.getLessHealthyFollowers().get(target);
   if (healthReport?.hasMissingRecords) {
     throw new ProglogError(
@@ -126,25 +129,45 @@ function findMostUpToDateVoter(
 
 /**
  * Waits for a fresh response from the target. A transfer to a node that has
- * only just started would fail, and appends would be blocked until then.
+ * only just started would fail, and appends would be blocked until then. It does not
+ * wait for a node that gossip reports as down and that has lost contact with the leader.
  */
 async function waitForContact(
   replica: Replica,
-  target: string,
-  host: Timers,
+  { target, messagePrefix }: Record<"target" | "messagePrefix", string>,
+  { host, members }: TransferContext,
 ): Promise<void> {
   if (target === replica.nodeId) return;
   const startMs = host.clock.monotonicMs();
-  const hasResponded = () =>
-    requireLeaderStatus(replica).followers.some(({ id, silentMs }) =>
-      id === target && silentMs <= host.clock.monotonicMs() - startMs
+  const isGone = isReportedDown(members, target);
+  const hasResponded = () => {
+    const follower = requireLeaderStatus(replica).followers.find(({ id }) =>
+      id === target
     );
+    if (follower === undefined) return false;
+    if (
+      isGone && (!follower.isHeard || follower.silentMs > CONTACT_TIMEOUT_MS)
+    ) {
+      // Clients would retry `unavailable` until their deadline.
+      throw invalidArgumentError(
+        `${messagePrefix}: it is down. Start it, or choose another node`,
+      );
+    }
+    return follower.silentMs <= host.clock.monotonicMs() - startMs;
+  };
   if (await waitUntil(host, hasResponded)) return;
   throw new ProglogError(
     "unavailable",
-    `Cannot transfer leadership to node ${target}: it did not respond for ${TRANSFER_TIMEOUT_MS} ms`,
+    `${messagePrefix}: it did not respond for ${TRANSFER_TIMEOUT_MS} ms`,
     { outcome: "not_done" },
   );
+}
+
+/** Reports whether gossip knows a node, and only as one that has left or failed. */
+function isReportedDown(members: readonly MemberView[], id: string): boolean {
+  const records = members.filter(({ tags }) => tags[TAG_NODE_ID] === id);
+  return records.length > 0 &&
+    records.every(({ status }) => status !== "alive");
 }
 
 async function waitForLeader(

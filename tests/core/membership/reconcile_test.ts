@@ -816,3 +816,21 @@ Deno.test("reconcile() never loses the quorum for any gossip input", () => {
     ),
   );
 });
+
+Deno.test("reconcile() announces the removal of a member that left only if it will happen", () => {
+  const describe = (members: readonly Member[]) => {
+    const gossip = members.map(({ name }) =>
+      node(name, name === "c" ? { status: "left", ageMs: 1_000 } : {})
+    );
+    return reconcile(toInput({ gossip, members, silent: ["c"] })).findings[0]
+      .text;
+  };
+  assert.match(
+    describe(ABCD),
+    /will be removed unless it returns within 30 s$/,
+  );
+  assert.match(
+    describe(ABC),
+    /stays a voter, because fewer than 3 voters would remain$/,
+  );
+});

@@ -107,3 +107,29 @@ Deno.test("removeNode() waits for a membership change that is in progress", asyn
   );
   assert.deepEqual(changes, [{ kind: "remove", id: "c" }]);
 });
+
+Deno.test("transferLeader() fails at once if the target is known to be down", async () => {
+  const time = new VirtualTime();
+  const replica = {
+    nodeId: "a",
+    getLessHealthyFollowers: () => new Map(),
+    status: () => ({
+      role: "leader",
+      configuration: {
+        members: ["a", "b"].map((id) => ({ id, name: id, role: "voter" })),
+      },
+      followers: [{ id: "b", isHeard: true, silentMs: 60_000 }],
+    }),
+  };
+  for (const status of ["left", "failed"]) {
+    const transfer = transferLeader(replica, "b", {
+      host: { clock: time, scheduler: time },
+      members: [{ status, tags: { [TAG_NODE_ID]: "b" } }],
+    });
+    await time.settled(assert.rejects(transfer, {
+      code: "invalid_argument",
+      message: /to node b: it is down/,
+    }));
+  }
+  assert.equal(time.monotonicMs(), 0);
+});

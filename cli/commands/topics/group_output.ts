@@ -54,8 +54,8 @@ export function formatGroupTable(
       formatName(group),
       formatKind(group),
       formatTopicNames(group),
-      group.state,
-      `${group.memberCount}`,
+      formatMembership(group, group.state),
+      formatMembership(group, `${group.memberCount}`),
       hasNoVisibleTopic(group)
         ? "unknown"
         : `${formatLag(group.lag)}${countUncommitted(group) > 0 ? "+" : ""}`,
@@ -63,7 +63,7 @@ export function formatGroupTable(
         ? "unknown"
         : formatLagAge(group.lag),
       formatAge(group.activeMs, nowMs),
-      group.owner ?? "-",
+      formatMembership(group, group.owner ?? "-"),
     ]),
   ], { width, optional: ["OWNER", "ACTIVE", "BEHIND", "MEMBERS"] });
   if (groups.some((group) => countUncommitted(group) > 0)) {
@@ -89,6 +89,21 @@ function formatKind({ name, kind, type }: Reader): string {
   return kind === "queue" ? "share group" : "group";
 }
 
+/**
+ * Returns `value`, or "unknown" if the reader has only the positions of a group. They do
+ * not show the state, members or owner of a group that permissions hide, or that a
+ * restore has left without its record. The queue of a share group shows only activity.
+ */
+function formatMembership(
+  { name, kind, state }: Reader,
+  value: string,
+): string {
+  const isOfGroup = kind !== undefined && parseCursorName(name) !== undefined;
+  return isOfGroup && (kind === "cursor" || state === "Empty")
+    ? "unknown"
+    : value;
+}
+
 /** Reports whether a group has members, but no assignment or offset that the caller may see. */
 function hasNoVisibleTopic({ memberCount, topics }: GroupInfo): boolean {
   return memberCount > 0 && topics.length === 0;
@@ -103,9 +118,15 @@ export function formatGroupDetails(group: Reader, view: View): string[] {
   const { state, protocol, owner, lag } = group;
   const summary = formatEscapedTable([
     [formatKind(group), formatName(group)],
-    ["state", protocol === "" ? state : `${state} (${protocol})`],
+    [
+      "state",
+      formatMembership(
+        group,
+        protocol === "" ? state : `${state} (${protocol})`,
+      ),
+    ],
     ...group.type === "consumer" ? [["type", group.type]] : [],
-    ["members", `${group.memberCount}`],
+    ["members", formatMembership(group, `${group.memberCount}`)],
     ["lag", formatTotalLag(group)],
     ...lag.withheldRecords
       ? [[

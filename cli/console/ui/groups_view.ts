@@ -92,7 +92,7 @@ export function renderReaderLink({ name, link }: Reader): ComponentChild {
 }
 
 function renderName(reader: TrackedReader) {
-  const { kind, state, memberCount, recentLags } = reader;
+  const { kind, state, memberCount = 0, recentLags } = reader;
   const trend = findTrend(recentLags) ?? "steady";
   const summary = [
     `${state} ${kind}`,
@@ -110,6 +110,7 @@ function renderState({ state }: Reader) {
 }
 
 function formatMemberCount({ kind, memberCount }: Reader): string {
+  if (memberCount === undefined) return "unknown";
   return kind === "cursor" ? "–" : formatCount(memberCount);
 }
 

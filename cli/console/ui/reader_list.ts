@@ -31,7 +31,8 @@ export interface Reader {
   /** The URL fragment of its page. */
   readonly link: string;
   readonly state: string;
-  readonly memberCount: number;
+  /** The number of members; undefined for a group of which only the offsets are visible. */
+  readonly memberCount: number | undefined;
   readonly topics: readonly string[];
   readonly lag: LagTotals;
 }
@@ -136,6 +137,7 @@ function fromCursors(key: string, cursors: readonly Cursor[]): Reader {
     kind: "group",
     name: groupId,
     state: "unknown",
+    memberCount: undefined,
     lag: { ...lag, unknown: sumLags([]) },
   };
 }

@@ -114,6 +114,7 @@ Deno.test("toReaders() returns one reader for a group or the cursors of a topic,
     readers[3].lag.unknown,
     "a group that is not listed may lack a commit",
   );
+  assert.equal(readers[3].memberCount, undefined);
 });
 
 Deno.test("findOwningGroup() recognizes plain, escaped and hashed IDs", () => {

@@ -231,7 +231,7 @@ function findOverride(
   return decision.isAllowed ? decision : undefined;
 }
 
-/** Returns the denied action, its reason, and the permissions that would allow it. */
+/** Returns the denied action, its reason, and any rules of the policy file that would allow it. */
 function explainDenial(
   rules: AccessRules,
   subject: string,
@@ -261,5 +261,7 @@ function explainDenial(
   const reason = rules.isReserved(resource)
     ? "the policy reserves its name"
     : `${createdBy} created it`;
-  return `${verb} ${description}: ${reason}, and others need the permission admin on "${topic}" or ${action} on ${object}`;
+  // Once the cluster stores rules, the error ends with the one grant that is needed.
+  if (rules.view.revision > 0) return `${verb} ${description}: ${reason}`;
+  return `${verb} ${description}: ${reason}, and in the policy file others need the permission admin on "${topic}" or ${action} on ${object}`;
 }

@@ -41,6 +41,7 @@ export type ErrorKind =
   | "copy_partitions"
   | "dead_pack"
   | "deleted_cursor"
+  | "deleted_topic"
   | "deleted_records"
   | "dev"
   | "directory"

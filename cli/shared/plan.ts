@@ -26,7 +26,7 @@ import { formatTable } from "../text/table.ts";
 import { askYesOrNo, type Prompter, TERMINAL_PROMPTER } from "./prompt.ts";
 import { formatFaultTolerance, formatRecordCount } from "../text/units.ts";
 import { isReplaced } from "../options/former_commands.ts";
-import { parsePartition } from "../../core/text/vocabulary.ts";
+import { parsePartition, QUEUE_HOLDER } from "../../core/text/vocabulary.ts";
 import { formatReaderName } from "./queue_names.ts";
 
 /** Adds --dry-run and --yes. */
@@ -304,7 +304,9 @@ function formatCursorChanges(
     String(change.toOffset),
     String(change.skipped),
     String(change.repeated),
-    change.holder ?? "-",
+    change.holder === QUEUE_HOLDER && !usesStoredNames
+      ? "its workers"
+      : change.holder ?? "-",
   ]);
   const omittedCount = cursorCount - cursors.length;
   const omittedLines = omittedCount > 0

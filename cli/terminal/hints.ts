@@ -48,6 +48,9 @@ export function findHint(error: ProglogError, commandName = ""): string {
   if (commandName === "copy" && error.details.kind === "missing_key") {
     return KEYLESS_COPY_HINT;
   }
+  if (commandName === "doctor" && error.details.kind === "access_unconfirmed") {
+    return "Start the other nodes, so that they elect a leader. Until then, point --addr at a node that has kept its data";
+  }
   const isAclMissing = error.code === "not_found" &&
     error.details.kind === "acl";
   if (commandName === "agent" && isAclMissing) return MISSING_ACL_HINT;
@@ -177,6 +180,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   topic_queues:
     "Delete unused queues with `proglog groups delete`, or use a topic with fewer partitions",
   deleted_cursor: "Check with `proglog topics` and `proglog groups`",
+  deleted_topic:
+    "`proglog doctor history` shows who deleted it. If that was a mistake, restore it with `proglog backup restore`",
   dev:
     "Stop the process that uses these ports or this directory, or choose others with --base-port and --dir",
   erasure_blocked:

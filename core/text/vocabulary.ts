@@ -12,6 +12,9 @@ export const GROUP_CURSOR_PREFIX = "kafka/";
 /** The name of a topic's queue unless its workers choose another. */
 export const QUEUE_NAME_DEFAULT = "workers";
 
+/** The stored holder of a cursor that belongs to a queue, whatever the queue's name. */
+export const QUEUE_HOLDER = "workers";
+
 /** The start of the name of every hidden log. No valid name starts with it. */
 const HIDDEN_LOG_PREFIX = ":";
 

@@ -9,6 +9,7 @@ import {
   capitalize,
   describeCursor,
   describePartition,
+  QUEUE_HOLDER,
   QUEUE_NAME_DEFAULT,
 } from "../../../core/text/vocabulary.ts";
 import { call } from "./api.ts";
@@ -275,6 +276,8 @@ function renderCursor(cursor: AffectedCursor, locate: Locate) {
     : "misses nothing";
   const consumerNote = holder === ""
     ? ""
+    : holder === QUEUE_HOLDER
+    ? "; its workers are disconnected"
     : `; the current consumer ${holder} is stopped`;
   const reader = name === QUEUE_NAME_DEFAULT
     ? "the queue"

@@ -36,9 +36,7 @@ import type {
 import { type Holdings, SubjectCounts } from "../subject_counts.ts";
 import { TABLE_LIMIT_KIND, TABLE_REMEDIES } from "../tables.ts";
 import { describeReader } from "../logs/log_descriptions.ts";
-
-/** The holder name of a cursor that belongs to a work queue. */
-const QUEUE_HOLDER = "workers";
+import { QUEUE_HOLDER } from "../../text/vocabulary.ts";
 
 /** The replicated state of one cursor. */
 export interface CursorState extends CursorRef {

@@ -397,5 +397,6 @@ function logDeletedError({ name }: CursorRef): ProglogError {
   return new ProglogError(
     "not_found",
     `The topic of ${describeQueueName(name)} was deleted`,
+    { details: { kind: "deleted_topic" } },
   );
 }

@@ -162,7 +162,9 @@ export function locateLog(
 ): { readonly ownerId: LogId; readonly partition: number } {
   const found = topics.findByLog(logId);
   if (found === undefined) {
-    throw new ProglogError("not_found", "The topic of the job was deleted");
+    throw new ProglogError("not_found", "The topic of the job was deleted", {
+      details: { kind: "deleted_topic" },
+    });
   }
   return { ownerId: found.topic.logIds[0]!, partition: found.partition };
 }

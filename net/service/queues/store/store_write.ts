@@ -285,7 +285,9 @@ export class StoreWrite {
     const { id } = this.store;
     if (id !== undefined) return id;
     const message = `The topic of ${describeQueueName(queue.name)} was deleted`;
-    throw new ProglogError("not_found", message);
+    throw new ProglogError("not_found", message, {
+      details: { kind: "deleted_topic" },
+    });
   }
 }
 

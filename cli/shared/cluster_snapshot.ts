@@ -138,13 +138,7 @@ export function formatVersions({ nodes }: ClusterSnapshot): string | undefined {
 export async function takeClusterSnapshot(
   options: ClientOptions,
 ): Promise<ClusterSnapshot> {
-  const { contacted, members } = await withClient(
-    options,
-    async (client) => ({
-      contacted: await client.status(),
-      members: await client.members(),
-    }),
-  );
+  const { contacted, members, addrs } = await contactAnyNode(options);
   const knownNodes = listKnownNodes(contacted, members);
   const contacts = await Promise.all(
     knownNodes.map((node): NodeContact | Promise<NodeContact> =>
@@ -153,7 +147,7 @@ export async function takeClusterSnapshot(
         : contactNode(options, node)
     ),
   );
-  const statuses = await confirmLeaders(options, knownNodes, {
+  const statuses = await confirmLeaders({ ...options, addrs }, knownNodes, {
     statuses: contacts.map(({ status }) => status),
     contacted,
   });
@@ -192,6 +186,60 @@ export async function takeClusterSnapshot(
       };
     }),
   };
+}
+
+/** The first responses of a snapshot, and the addresses that led to them. */
+interface FirstContact extends Pick<ClientOptions, "addrs"> {
+  readonly contacted: GetStatusResponse;
+  readonly members: readonly Member[];
+}
+
+/**
+ * Contacts one of the agents in `options`, preferably a member of a cluster. In an outage,
+ * a node that has lost its data knows neither the cluster nor its grants, so its response
+ * or rejection does not speak for the other nodes.
+ */
+async function contactAnyNode(options: ClientOptions): Promise<FirstContact> {
+  try {
+    const first = await contactAgent(options);
+    return isMember(first) ? first : await contactMember(options) ?? first;
+  } catch (error) {
+    const isRejection = isProglogError(error) &&
+      (error.code === "permission_denied" ||
+        error.details["kind"] === "access_unconfirmed");
+    const other = isRejection ? await contactMember(options) : undefined;
+    if (other === undefined) throw error;
+    return other;
+  }
+}
+
+/** Tries each of several addresses, and returns the first contact with a member. */
+async function contactMember(
+  options: ClientOptions,
+): Promise<FirstContact | undefined> {
+  if (options.addrs.length < 2) return undefined;
+  const timeoutMs = Math.min(options.timeoutMs, NODE_TIMEOUT_MS);
+  const contacts = await Promise.all(
+    options.addrs.map((addr) =>
+      contactAgent({ ...options, addrs: [addr], timeoutMs }).catch((error) => {
+        if (isProglogError(error)) return undefined;
+        throw error;
+      })
+    ),
+  );
+  return contacts.find((contact) => contact !== undefined && isMember(contact));
+}
+
+function contactAgent(options: ClientOptions): Promise<FirstContact> {
+  return withClient(options, async (client) => ({
+    contacted: await client.status(),
+    members: await client.members(),
+    addrs: options.addrs,
+  }));
+}
+
+function isMember({ contacted }: FirstContact): boolean {
+  return contacted.clusterId !== "";
 }
 
 /**
@@ -363,7 +411,7 @@ type NodeContact = Pick<
 
 async function contactNode(
   options: ClientOptions,
-  { id, address }: Pick<NodeSnapshot, "id" | "address">,
+  { id, address, state }: KnownNode,
 ): Promise<NodeContact> {
   let certificateError: CertificateError | undefined;
   let closesHandshake = false;
@@ -375,7 +423,14 @@ async function contactNode(
       certificateError = toCertificateError(error) ?? certificateError;
       closesHandshake = error.details["kind"] === "handshake_closed";
     },
-  );
+  ).catch((error) => {
+    // Another node has permitted the same request, so a new node without grants has
+    // taken over the address of this one.
+    if (isProglogError(error, "permission_denied") && state !== "alive") {
+      return undefined;
+    }
+    throw error;
+  });
   return { status, certificateError, closesHandshake };
 }
 

@@ -27,21 +27,33 @@ export async function warnIfFiltered(
   options: ClientOptions,
   permissions: readonly ListingPermission[],
 ): Promise<void> {
-  if (options.tls === undefined) return;
+  const missing = await listMissingGrants(options, permissions);
+  if (missing.length === 0) return;
+  printNotice(
+    `this list may be incomplete: it shows only what you are permitted to see, and you lack ${
+      missing.join(", ")
+    }`,
+  );
+}
+
+/**
+ * Returns the permissions that the user lacks, in the notation of a grant. It returns
+ * none if the cluster cannot answer.
+ */
+export async function listMissingGrants(
+  options: ClientOptions,
+  permissions: readonly ListingPermission[],
+): Promise<string[]> {
+  if (options.tls === undefined) return [];
   const timeoutMs = Math.min(options.timeoutMs, TIMEOUT_MS);
   try {
-    const missing = await withClient(
+    return await withClient(
       { ...options, timeoutMs, isQuiet: true },
       ({ access }) =>
         findMissingPermissions(permissions, (it) => access.explain(it)),
     );
-    if (missing.length === 0) return;
-    printNotice(
-      `this list may be incomplete: it shows only what you are permitted to see, and you lack ${
-        missing.join(", ")
-      }`,
-    );
   } catch (error) {
     if (!isProglogError(error)) throw error;
+    return [];
   }
 }

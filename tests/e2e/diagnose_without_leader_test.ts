@@ -49,3 +49,35 @@ Deno.test("the commands that diagnose work as soon as the majority is lost, and 
       }),
     );
   }));
+
+Deno.test("status and doctor use another node if the first has lost its data in an outage", () =>
+  Workspace.use(async (workspace) => {
+    const cluster = await Cluster.start(workspace);
+    const tokenFile = `${workspace.directory}/ops.token`;
+    Deno.writeTextFileSync(
+      tokenFile,
+      await cluster.run("users", "create", "ops", "--grant", "admin:cluster"),
+    );
+    const [emptied, stopped, survivor] = cluster.names;
+    const [first, last] = [emptied, survivor].map((name) =>
+      cluster.agent(name).address
+    );
+    await Promise.all(
+      [emptied, stopped].map((name) => cluster.agent(name).stop("SIGKILL")),
+    );
+    Deno.removeSync(cluster.dataDirectory(emptied), { recursive: true });
+    await cluster.launch(emptied, ["--join", cluster.seed(survivor)]);
+    const index = first.indexOf("--addr") + 1;
+    const flags = first.with(index, `${first[index]},${last[index]}`);
+    for (const credentials of [[], ["--token-file", tokenFile]]) {
+      const run = (command: string) =>
+        workspace.run([command, ...flags, ...credentials, "--timeout", "2s"]);
+      const status = await run("status");
+      assert.match(
+        status.stdout,
+        /NO LEADER, 1 of 3 voters up/,
+        status.stdout + status.stderr,
+      );
+      assert.match((await run("doctor")).stdout, /no leader: 1 of 3 voters/);
+    }
+  }));

@@ -5,7 +5,7 @@
  */
 import { dirname, resolve } from "node:path";
 import { type AnyCommand, optionSource } from "../../options/commander.ts";
-import { isProglogError } from "../../../core/errors.ts";
+import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import {
   configDirectory,
   CONTEXTS_DIRECTORY,
@@ -18,12 +18,15 @@ import { listAccessNotices } from "./access_notices.ts";
 import { listClockNotices } from "./clock_notices.ts";
 import { explanationToJson, formatExplanation } from "./explain.ts";
 import { explain, type Explanation } from "./explanations.ts";
+import { findPermissionNotice } from "./permission_notice.ts";
+import { explainDeletions } from "./storage_explanations.ts";
 import { readTimeline } from "./timeline.ts";
 import { findProblems } from "./cluster_findings.ts";
 import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
 import {
   type ClusterSnapshot,
   takeClusterSnapshot,
+  withNodeAddresses,
 } from "../../shared/cluster_snapshot.ts";
 import { addOwnFlags } from "../../shared/target_flags.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -66,7 +69,9 @@ interface ClusterReport {
   readonly isReachable: boolean;
   /** The diagnoses, with causes before the symptoms that this machine observes. */
   readonly diagnoses: readonly Diagnosis[];
-  /** The most recent incidents; empty if the cluster is healthy. */
+  /** Whether the user's permissions have excluded topics or queues from the checks. */
+  readonly isPartial?: boolean;
+  /** The most recent incidents; only deletions of topics if the cluster is healthy. */
   readonly incidents: readonly Explanation[];
 }
 
@@ -176,7 +181,10 @@ async function checkCluster(
 ): Promise<ClusterReport> {
   try {
     const snapshot = await takeClusterSnapshot(options);
-    const members = await withClient(options, (client) => client.members());
+    const members = await withClient(
+      withNodeAddresses(options, snapshot),
+      (client) => client.members(),
+    );
     const gossipAddresses = new Map(
       members.map(({ tags, address }) => [tags["node_id"] ?? "", address]),
     );
@@ -201,7 +209,9 @@ async function checkCluster(
       remedy: finding.remedy,
       isNotice: finding.kind === "deleted_jobs",
     }));
+    const permissionNotice = await findPermissionNotice(snapshot, options);
     const notices = [
+      ...permissionNotice === undefined ? [] : [permissionNotice],
       ...listClockNotices(snapshot),
       ...listKafkaNotices(snapshot.nodes),
       ...await listAccessNotices(snapshot, options),
@@ -209,6 +219,7 @@ async function checkCluster(
     const grpcDiagnoses = await checkStockGrpcClient(options);
     return {
       isReachable: true,
+      isPartial: permissionNotice !== undefined,
       diagnoses: [
         ...healthDiagnoses,
         ...nodeDiagnoses,
@@ -220,19 +231,51 @@ async function checkCluster(
         ...await checkHiddenSpace(snapshot, options),
         ...notices,
       ],
-      incidents: healthDiagnoses.length === 0 && !hasKafkaWaits(snapshot)
-        ? []
-        : explain(await readTimeline(snapshot, options))
-          .filter(({ timeMs }) => timeMs >= Date.now() - INCIDENT_AGE_MAX_MS)
-          .slice(-INCIDENTS_MAX),
+      incidents: await listIncidents(
+        snapshot,
+        options,
+        findings.length > 0 || hasKafkaWaits(snapshot) ? "all" : "deletions",
+      ),
     };
   } catch (error) {
     if (!isProglogError(error)) throw error;
     const diagnoses = [{
       observation: error.message,
-      remedy: findHint(error, "doctor") || "Correct the connection options",
+      remedy: findRemedy(error),
     }];
     return { isReachable: false, diagnoses, incidents: [] };
+  }
+}
+
+/** Returns the remedy for an error that has prevented the checks of the cluster. */
+function findRemedy(error: ProglogError): string {
+  // A denial has no hint if its message already has the command that grants access.
+  return findHint(error, "doctor") ||
+    (error.code === "permission_denied"
+      ? "Ask an administrator for that grant"
+      : "Correct the connection options");
+}
+
+/**
+ * Returns the most recent incidents, or none if the user may not read the nodes' events.
+ * The deletion of a topic matters even in a healthy cluster, because its clients fail.
+ */
+async function listIncidents(
+  snapshot: ClusterSnapshot,
+  options: ClientOptions,
+  scope: "all" | "deletions",
+): Promise<Explanation[]> {
+  try {
+    const timeline = await readTimeline(snapshot, options);
+    const incidents = scope === "all"
+      ? explain(timeline)
+      : explainDeletions(timeline.events);
+    return incidents
+      .filter(({ timeMs }) => timeMs >= Date.now() - INCIDENT_AGE_MAX_MS)
+      .slice(-INCIDENTS_MAX);
+  } catch (error) {
+    if (isProglogError(error, "permission_denied")) return [];
+    throw error;
   }
 }
 
@@ -292,16 +335,17 @@ function isOk({ remedy, isNotice = false }: Diagnosis): boolean {
 
 /** Formats the problems, the notices, the recent incidents, and then the passed checks. */
 function formatReport(
-  { diagnoses, incidents }: ClusterReport,
+  { diagnoses, incidents, isPartial }: ClusterReport,
   localDiagnoses: readonly Diagnosis[],
 ): Line[] {
   const all = [...diagnoses, ...localDiagnoses];
   const problems = all.filter((diagnosis) => !isOk(diagnosis));
   const notices = all.filter(({ isNotice }) => isNotice);
   const passed = all.filter(({ remedy, isNotice }) => !remedy && !isNotice);
+  const scope = isPartial ? " in what you are permitted to see" : "";
   const sections: Line[][] = [
     problems.length === 0
-      ? [{ text: "no problems found", color: "green" }]
+      ? [{ text: `no problems found${scope}`, color: "green" }]
       : problems.flatMap(formatDiagnosis),
     notices.flatMap(formatDiagnosis),
     incidents.length === 0 ? [] : [

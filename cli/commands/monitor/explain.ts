@@ -16,7 +16,7 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
-import { toSafeJson } from "../../terminal/output.ts";
+import { printNotice, toSafeJson } from "../../terminal/output.ts";
 import { formatFinding } from "./status.ts";
 import { readTimeline, type TimelineEvent } from "./timeline.ts";
 import { parseDurationMs } from "../../text/units.ts";
@@ -48,6 +48,9 @@ export function historyCommand(): AnyCommand {
       const report = await buildReport(options, Date.now() - since);
       const events = includesEvents ? report.events : [];
       const { explanations, findings } = report;
+      if (report.coverageNotice !== undefined) {
+        printNotice(report.coverageNotice);
+      }
       if (options.json) {
         return printLines([{
           text: toSafeJson(reportToJson({ ...report, events })),
@@ -73,6 +76,8 @@ interface IncidentReport {
   readonly explanations: readonly Explanation[];
   readonly events: readonly TimelineEvent[];
   readonly findings: readonly Finding[];
+  /** Set if the events do not reach back to the start of the requested period. */
+  readonly coverageNotice: string | undefined;
 }
 
 async function buildReport(
@@ -89,7 +94,19 @@ async function buildReport(
     ].sort((a, b) => a.timeMs - b.timeMs),
     events: timeline.events.filter(isRecent),
     findings: findProblems(snapshot, Date.now()),
+    coverageNotice: describeCoverage(timeline.events, fromMs),
   };
+}
+
+/** Returns a notice if the oldest event that the nodes keep is later than `fromMs`. */
+function describeCoverage(
+  [oldest]: readonly TimelineEvent[],
+  fromMs: number,
+): string | undefined {
+  if (oldest === undefined || oldest.timeMs <= fromMs) return undefined;
+  return `this history reaches back only to ${
+    formatTimestamp(oldest.timeMs)
+  }: a node keeps its latest log lines, and loses them when it restarts. For earlier incidents, read the agents' logs`;
 }
 
 /**

@@ -40,6 +40,7 @@ import {
 } from "../../options/options.ts";
 import { EXIT, ExitError, toSafeJson } from "../../terminal/output.ts";
 import type { QueueFinding } from "../../shared/queue_findings.ts";
+import { findPermissionNotice } from "./permission_notice.ts";
 import { checkQueues } from "./queue_health.ts";
 import { parseHostPort } from "../../text/units.ts";
 import { type Line, pause, printLines } from "../../terminal/lines.ts";
@@ -76,7 +77,7 @@ interface Health {
   readonly findings: readonly Finding[];
   /** Problems of work queues that do not affect the status of the cluster. */
   readonly queues?: readonly QueueFinding[];
-  /** Warnings about the rules of access. They do not affect the status either. */
+  /** Warnings about the rules of access and the user's permissions. They do not affect the status either. */
   readonly access?: readonly string[];
   /**
    * The snapshot from which the result was computed; undefined if no agent
@@ -220,14 +221,15 @@ function isReady({ status, findings }: Health): boolean {
 
 async function checkHealth(options: ClientOptions): Promise<Health> {
   const snapshot = await takeClusterSnapshot(options);
-  const [queues, access] = await Promise.all([
+  const [queues, access, notice] = await Promise.all([
     checkQueues(snapshot, options),
     listAccessNotices(snapshot, options),
+    findPermissionNotice(snapshot, options),
   ]);
   return {
     ...evaluateHealth(snapshot, queues.stuck),
     queues: queues.problems,
-    access,
+    access: notice === undefined ? access : [notice, ...access],
   };
 }
 

@@ -41,7 +41,7 @@ import {
   limitActiveOptions,
   readClientOptions,
 } from "../../options/options.ts";
-import { toPlainJson, toSafeJson } from "../../terminal/output.ts";
+import { printNotice, toPlainJson, toSafeJson } from "../../terminal/output.ts";
 import type { ProglogClient, QueueInfo } from "../../../net/client/mod.ts";
 import {
   formatCount,
@@ -50,6 +50,7 @@ import {
   queueToJson,
 } from "../../shared/queue_table.ts";
 import { findQueueProblems } from "../../shared/queue_findings.ts";
+import { findPermissionNotice } from "./permission_notice.ts";
 import { judgeQueues } from "./queue_health.ts";
 import { formatTable } from "../../text/table.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
@@ -155,11 +156,14 @@ async function renderStatus(
   }
   const { logs = listReportedLogs(snapshot), queues = [] } = value ?? {};
   findings.push(...(await judgeQueues(queues, snapshot, options)).stuck);
-  const topics = value?.topics ?? logs.map(toTopicRow);
-  const view = { snapshot, logs, topics, queues, findings };
-  return json
-    ? [{ text: toSafeJson(clusterToJson(view)) }]
-    : formatOverview(view, rows);
+  // The logs in a node's status stand for the whole store, so they are not topics.
+  const topics = value && (value.topics ?? logs.map(toTopicRow));
+  const notice = await findPermissionNotice(snapshot, options);
+  const view = { snapshot, logs, topics, queues, findings, notice };
+  if (!json) return formatOverview(view, rows);
+  const isWatching = rows !== Infinity;
+  if (notice !== undefined && !isWatching) printNotice(notice);
+  return [{ text: toSafeJson(clusterToJson(view)) }];
 }
 
 /** Returns up to `ROWS_MAX + 1` logs in name order. */
@@ -229,38 +233,38 @@ interface ClusterView {
   readonly snapshot: ClusterSnapshot;
   /** The logs for `--json`. One extra entry indicates that the list is truncated. */
   readonly logs: readonly LogRow[];
-  /** The topics for the text, also with one extra entry if there are more. */
-  readonly topics: readonly TopicRow[];
+  /**
+   * The topics for the text, also with one extra entry if there are more. It is undefined
+   * if no leader has listed them.
+   */
+  readonly topics: readonly TopicRow[] | undefined;
   readonly queues: readonly QueueInfo[];
   readonly findings: readonly Finding[];
+  /** Says what the user's permissions have excluded from the check, if anything. */
+  readonly notice: string | undefined;
 }
 
 /**
  * Formats the overview: leader, fault tolerance, nodes, topics, queues and
  * problems.
  */
-function formatOverview(
-  { snapshot, topics, queues, findings }: ClusterView,
-  rows: number,
-): Line[] {
+function formatOverview(view: ClusterView, rows: number): Line[] {
+  const { snapshot, topics, queues, findings, notice } = view;
   const nowMs = Date.now();
   const width = outputWidth();
   const queueSection = formatQueueSection(queues, width);
   const rowsLeft = rows - snapshot.nodes.length - queueSection.length -
-    findings.length -
+    findings.length - (notice === undefined ? 0 : 1) -
     FIXED_ROWS;
   const topicsMax = Math.max(0, Math.min(rowsLeft, ROWS_MAX));
   const [nodeHeading = "", ...nodes] = formatTable([
     NODE_HEADINGS,
     ...snapshot.nodes.map((node) => formatNodeRow(node, nowMs)),
   ], { width, optional: OPTIONAL_NODE_COLUMNS });
-  const [topicHeading = "", ...topicRows] = formatTopicTable(
-    topics.slice(0, topicsMax),
-    { nowMs, width },
-  );
   const versions = formatVersions(snapshot);
-  const lines = [
-    formatVerdict(snapshot, findings, queues),
+  const lines: Line[] = [
+    formatVerdict(view),
+    ...notice === undefined ? [] : [{ text: notice, color: "yellow" } as const],
     ...formatHeadlines(snapshot),
   ];
   if (snapshot.featureLevel !== undefined) {
@@ -283,20 +287,31 @@ function formatOverview(
       color: snapshot.nodes[n]?.status === undefined ? "red" : undefined,
     })),
     { text: "" },
-    // The default topic always exists, so the caller's permissions have hidden it.
-    ...(topics.length === 0
-      ? [{ text: NO_VISIBLE_TOPICS, color: "dim" } as const]
-      : []),
-    ...(topicRows.length > 0
-      ? [{ text: topicHeading, color: "dim" } as const]
-      : []),
-    ...topicRows.map((text) => ({ text })),
-    ...(topics.length > topicsMax
-      ? [{ text: "and more: proglog topics list", color: "dim" } as const]
-      : []),
+    ...formatTopicSection(topics, { topicsMax, nowMs, width }),
     ...queueSection,
     ...(findings.length > 0 ? [{ text: "" }] : []),
     ...findings.flatMap((finding) => wrapLine(formatFinding(finding), width)),
+  ];
+}
+
+/** Formats a table of the first `topicsMax` topics, or the reason why there is none. */
+function formatTopicSection(
+  topics: ClusterView["topics"],
+  { topicsMax, ...view }: Record<"topicsMax" | "nowMs" | "width", number>,
+): Line[] {
+  if (topics === undefined) return [{ text: UNKNOWN_TOPICS, color: "dim" }];
+  // The default topic always exists, so the caller's permissions have hidden it.
+  if (topics.length === 0) return [{ text: NO_VISIBLE_TOPICS, color: "dim" }];
+  const [heading = "", ...rows] = formatTopicTable(
+    topics.slice(0, topicsMax),
+    view,
+  );
+  return [
+    ...(rows.length > 0 ? [{ text: heading, color: "dim" } as const] : []),
+    ...rows.map((text) => ({ text })),
+    ...(topics.length > topicsMax
+      ? [{ text: "and more: proglog topics list", color: "dim" } as const]
+      : []),
   ];
 }
 
@@ -346,6 +361,7 @@ const FIXED_ROWS = 10;
 /** Maximum number of topics or logs shown, so that the overview fits on one screen. */
 const ROWS_MAX = 10;
 const NO_VISIBLE_TOPICS = "topics are not shown: you have no permission on any";
+const UNKNOWN_TOPICS = "topics and queues are unknown until a leader responds";
 const QUEUES_MAX = 5;
 
 /**
@@ -353,9 +369,7 @@ const QUEUES_MAX = 5;
  * affects the cluster's health only if it is stuck, which is one of the findings.
  */
 function formatVerdict(
-  { leader, nodes }: ClusterSnapshot,
-  findings: readonly Finding[],
-  queues: readonly QueueInfo[],
+  { snapshot: { leader, nodes }, findings, queues, notice }: ClusterView,
 ): Line {
   const advice = "run `proglog doctor`";
   if (findings.some(({ severity }) => severity === "down")) {
@@ -381,7 +395,12 @@ function formatVerdict(
       text: `healthy, but a queue needs attention; ${advice}`,
       color: "yellow",
     }
-    : { text: "healthy", color: "green" };
+    : {
+      text: notice === undefined
+        ? "healthy"
+        : "healthy, as far as you are permitted to see",
+      color: "green",
+    };
 }
 
 function formatHeadlines(snapshot: ClusterSnapshot): Line[] {

@@ -19,7 +19,7 @@ import { readList } from "../../bytes/byte_steps.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { CURSOR_COUNT_MAX, CURSORS_PER_CREATOR_MAX } from "../../limits.ts";
-import { capitalize } from "../../text/vocabulary.ts";
+import { capitalize, QUEUE_HOLDER } from "../../text/vocabulary.ts";
 import type { Steps } from "../../timing/steps.ts";
 import {
   type CursorCommand,
@@ -36,7 +36,6 @@ import type {
 import { type Holdings, SubjectCounts } from "../subject_counts.ts";
 import { TABLE_LIMIT_KIND, TABLE_REMEDIES } from "../tables.ts";
 import { describeReader } from "../logs/log_descriptions.ts";
-import { QUEUE_HOLDER } from "../../text/vocabulary.ts";
 
 /** The replicated state of one cursor. */
 export interface CursorState extends CursorRef {

@@ -74,7 +74,7 @@ Deno.test("work runs a command per job, dead-letters a failing job with its reas
       /no such user\n.*job 1 failed in attempt 1: the command exited with status 3/,
     );
     const requeue = ["work", "jobs.dead", "--requeue"];
-    assert.equal(await cluster.run(...requeue), "1 to topic jobs\n");
+    assert.equal(await cluster.run(...requeue), "1 to jobs\n");
     assert.equal(await cluster.run(...requeue), "no dead jobs to requeue\n");
     const last = ["consume", "--log", "jobs", "--offset", "2", "--json"];
     assert.equal(await cluster.run(...last), "");

@@ -3,6 +3,7 @@
  * problems, and suggests fixes. Exits with 3 if it finds a problem, and with 1
  * if no agent responds.
  */
+import { formatEntryCount } from "../../../core/cluster/tables.ts";
 import { dirname, resolve } from "node:path";
 import { type AnyCommand, optionSource } from "../../options/commander.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
@@ -53,7 +54,6 @@ import { checkStockGrpcClient } from "./grpc_check.ts";
 import { checkHiddenSpace } from "./hidden_space.ts";
 import {
   formatSubject,
-  formatTableName,
   getTableRemedy,
   isNearLimit,
   listTables,
@@ -324,7 +324,9 @@ function checkQuotas(table: NodeTable): Diagnosis[] {
     .map(({ subject, used, quota }) => ({
       observation: `user ${
         formatSubject(subject)
-      }: holds ${used} of its quota of ${quota} ${formatTableName(table)}`,
+      }: holds ${used} of its quota of ${formatEntryCount(table.name, quota)}${
+        table.port && ` on the ${table.port} port of ${table.node}`
+      }`,
       remedy: getTableRemedy(table.name),
     }));
 }

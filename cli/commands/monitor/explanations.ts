@@ -45,6 +45,8 @@ const LOOKBACK_MS = 30_000;
 const LOOKAHEAD_MS = 30_000;
 /** The shortest period without a leader that is an incident of its own. */
 const LEADERLESS_MIN_MS = 5_000;
+/** The longest time from an election to the departure that is taken for its cause. */
+const LEAVE_DELAY_MS_MAX = 2_000;
 const SLOW_SYNC_THRESHOLD_MS = 500;
 /**
  * Tolerance for clock skew and logging delay when matching an event to an
@@ -325,10 +327,17 @@ function detectDeliberateChange(
     timeMs < (comeback?.timeMs ?? Infinity) &&
     message === MEMBER_LEFT && fields["member"] === oldLeader
   );
-  return leaveEvent === undefined ? undefined : {
-    cause: `${oldLeader} was shut down gracefully`,
-    evidence: [leaveEvent],
-  };
+  if (leaveEvent === undefined) return undefined;
+  // A leader that shuts down leaves right after its handover.
+  const delayMs = leaveEvent.timeMs - current.timeMs;
+  const evidence = [leaveEvent];
+  if (delayMs <= LEAVE_DELAY_MS_MAX) {
+    return { cause: `${oldLeader} was shut down gracefully`, evidence };
+  }
+  const cause = `${oldLeader} was shut down ${
+    formatDuration(delayMs)
+  } later, which may be unrelated`;
+  return { cause, isCauseUnknown: true, evidence };
 }
 
 /** Detects a transfer by a leader that could not use the archive. */

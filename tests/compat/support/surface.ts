@@ -120,8 +120,12 @@ export function findBreakingChanges(
   });
 }
 
-/** Reports whether argument lists differ only in arguments that became optional, or in a last one that became repeatable. */
+/**
+ * Reports whether argument lists differ only in arguments that became optional, in a last
+ * one that became repeatable, or in a first one that is new and optional.
+ */
 function isRelaxed(released: string, current: string): boolean {
+  if (released === "none") return current === "none or one";
   const [before, after] = [released.split(", "), current.split(", ")];
   return before.length === after.length &&
     before.every((arity, index) => {

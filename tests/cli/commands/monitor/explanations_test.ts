@@ -530,6 +530,7 @@ Deno.test("explain() gives a handover only a cause for which it has evidence", (
     [103, "b", "member leave", { member: "a" }],
   ];
   assert.doesNotMatch(findCause([...HANDOVER, ...laterShutdown]), /shut down/);
+  assert.match(findCause([...HANDOVER, laterShutdown[1]]), /may be unrelated/);
 });
 
 Deno.test("explain() does not infer a crash from an inexact start time", () => {

@@ -136,7 +136,7 @@ Deno.test("work --requeue finds the dead-letter log of a log, and reports other 
     await new TestWorker(client).kill(2);
     await produce(client, ["x", "y"], "jobs.dead");
     const { code, out, err } = await run("work jobs --requeue");
-    assert.deepEqual([code, out], [0, "2 to topic jobs\n"]);
+    assert.deepEqual([code, out], [0, "2 to jobs\n"]);
     assert.match(err, /^[^\n]*skipped 2 records[^\n]*\n$/);
     assert.deepEqual(await readValues(client), ["a", "b", "c"]);
     assert.equal((await new TestWorker(client).info()).open, 3);

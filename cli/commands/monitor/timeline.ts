@@ -63,18 +63,23 @@ export async function readTimeline(
 }
 
 /**
- * Limits the time of each of a node's events to that of the next one, and to `nowMs`.
- * Events that were logged while the clock was ahead would otherwise stay in the future.
+ * Corrects the events that a node logged while its clock was ahead, which would otherwise
+ * stay in the future. It subtracts the jump if the node has logged its size, and limits
+ * the time of each event to that of the next one, and to `nowMs`.
  */
 export function orderTimes(
   events: readonly TimelineEvent[],
   nowMs: number,
 ): TimelineEvent[] {
-  let limitMs = nowMs;
-  return events.toReversed().map((event) => {
-    limitMs = Math.min(limitMs, event.timeMs);
-    return { ...event, timeMs: limitMs };
-  }).reverse();
+  let jumpMs = 0;
+  const timesMs = events.map(({ timeMs, fields }) => {
+    jumpMs = Number(fields["jump_ms"] ?? jumpMs);
+    return timeMs > nowMs + jumpMs / 2 ? timeMs - jumpMs : timeMs;
+  });
+  for (let n = timesMs.length - 1; n >= 0; n--) {
+    timesMs[n] = Math.min(timesMs[n]!, timesMs[n + 1] ?? nowMs);
+  }
+  return events.map((event, n) => ({ ...event, timeMs: timesMs[n]! }));
 }
 
 /**

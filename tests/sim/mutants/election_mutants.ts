@@ -86,7 +86,7 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
     name: "remove_member_with_only_copy",
     edits: [{
       file: "core/membership/reconcile.ts",
-      find: "mayHaveOnlyCopy(raft.possibleLoss, node)",
+      find: "mayHaveOnlyCopy(raft.possibleLoss, plan.member.name)",
       replace: "false",
     }],
     killers: [RECONCILE],

@@ -164,8 +164,10 @@ Deno.test("a backup restores offsets, times and cursors, whole or by log", () =>
     assert.equal(cursor.nextOffset, 8);
 
     await assert.rejects(restoreAs("shared", crashingClient(client)), /killed/);
+    // Only a conditional append can reach a topic during its restore.
     await client.produce([{ key: "x", value: "a" }, { key: "x", value: "b" }], {
       log: "shared",
+      expectNextOffset: (await client.logs.describe("shared")).nextOffset,
     });
     await assert.rejects(restoreAs("shared", client), /another writer/);
 

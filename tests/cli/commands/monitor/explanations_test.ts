@@ -550,7 +550,15 @@ Deno.test("explain() does not infer a crash from an inexact start time", () => {
 });
 
 Deno.test("orderTimes() moves events out of the future of a corrected clock", () => {
-  const events = [1, 9e9, 5, 9e9].map((timeMs) => ({ timeMs }));
+  const events = [1, 9e9 + 3, 5, 9e9 + 6].map((timeMs) => ({
+    timeMs,
+    fields: {},
+  }));
+  const jump = { ...events[1], fields: { jump_ms: 9e9 } };
+  assert.deepEqual(
+    orderTimes(events.with(1, jump), 7).map(({ timeMs }) => timeMs),
+    [1, 3, 5, 6],
+  );
   assert.deepEqual(orderTimes(events, 7).map(({ timeMs }) => timeMs), [
     1,
     5,

@@ -9,7 +9,7 @@ import { ENTRY_KINDS } from "../../../net/service/ledger/types.ts";
 import { checkFeature } from "./check_selection.ts";
 import type { Backup } from "./ended_jobs.ts";
 import { type LedgerSummary, summarizeLedgers } from "./read_ledger.ts";
-import { listScheduleIds } from "./restore_ledger.ts";
+import { listSchedules } from "./restore_ledger.ts";
 import type { LogSelection, SelectionContext } from "./restore_logs.ts";
 
 /** The ledgers that a restore brings back, and the notices about them. */
@@ -74,7 +74,9 @@ function* describeLedger(
     yield `job IDs, results and schedules are omitted: ${obstacle}. Open jobs still run, but cannot be found or canceled by ID; declare the schedules again`;
     return;
   }
-  const ids = listScheduleIds(summary).map((id) => JSON.stringify(id));
+  const ids = listSchedules(summary).map(({ id, author }) =>
+    JSON.stringify(id) + (author && ` (declared by ${author})`)
+  );
   if (ids.length === 0) return;
   yield `after the restore, these schedules add jobs, with you as their author: ${
     ids.join(", ")

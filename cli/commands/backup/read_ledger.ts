@@ -20,6 +20,11 @@ const JOB_KINDS: readonly string[] = [
   ENTRY_KINDS.replacedJob,
 ];
 
+const SCHEDULE_KINDS: readonly string[] = [
+  ENTRY_KINDS.schedule,
+  ENTRY_KINDS.scheduleAuthor,
+];
+
 /** The newest stored value of each key in a part of a ledger. */
 export type LedgerValues = ReadonlyMap<string, Uint8Array>;
 
@@ -27,6 +32,7 @@ export type LedgerValues = ReadonlyMap<string, Uint8Array>;
 export interface LedgerSummary {
   /** The values of `ENTRY_KINDS` of which the ledger has had entries. */
   readonly kinds: ReadonlySet<string>;
+  /** The entries of the schedules and of their authors. */
   readonly schedules: LedgerValues;
 }
 
@@ -52,7 +58,7 @@ export async function summarizeLedgers(
     const { kinds, schedules } = byLedger.get(logId)!;
     const key = decoder.decode(record.key);
     if (!record.tombstone) kinds.add(key.charAt(0));
-    if (key.startsWith(ENTRY_KINDS.schedule)) apply(schedules, key, record);
+    if (SCHEDULE_KINDS.includes(key.charAt(0))) apply(schedules, key, record);
   }
   return byOwner;
 }

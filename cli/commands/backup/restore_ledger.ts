@@ -29,6 +29,10 @@ import {
   CATALOG_ID,
   SCHEDULE,
 } from "../../../net/service/schedules/schedule_entries.ts";
+import {
+  type Declaration,
+  decodeAuthor,
+} from "../../../net/service/schedules/schedule_authors.ts";
 import type { Backup } from "./ended_jobs.ts";
 import {
   type LedgerSummary,
@@ -186,12 +190,29 @@ function* toRequests(entries: Iterable<Uint8Array>): Generator<Uint8Array[]> {
   if (part.length > 0) yield part;
 }
 
-/** Returns the IDs of the schedules in a ledger. A deleted schedule has an empty value. */
-export function listScheduleIds({ schedules }: LedgerSummary): string[] {
-  return [...schedules].filter(([, stored]) =>
-    decodeStoredValue(stored).value.length > 0
-  ).map(([key]) => key.slice(ENTRY_KINDS.schedule.length))
-    .filter((id) => id !== CATALOG_ID).sort();
+/** Returns the schedules in a ledger, ordered by ID. A deleted schedule has an empty value. */
+export function listSchedules(
+  { schedules }: LedgerSummary,
+): (Declaration & { readonly id: string })[] {
+  const readValue = (key: string): Uint8Array | undefined =>
+    schedules.has(key)
+      ? decodeStoredValue(schedules.get(key)!).value
+      : undefined;
+  return [...schedules.keys()].sort().flatMap((key) => {
+    const [id, value] = [
+      key.slice(ENTRY_KINDS.schedule.length),
+      readValue(key)!,
+    ];
+    const isSchedule = key.startsWith(ENTRY_KINDS.schedule) &&
+      id !== CATALOG_ID;
+    if (!isSchedule || value.length === 0) return [];
+    const { definition } = decode(SCHEDULE, value, "a schedule");
+    const author = decodeAuthor(
+      readValue(ENTRY_KINDS.scheduleAuthor + id),
+      definition,
+    );
+    return [{ id, definition, author }];
+  });
 }
 
 /** Declares the schedules of a topic again. They continue with their next occurrence. */
@@ -199,11 +220,7 @@ export async function restoreSchedules(
   client: ProglogClient,
   { summary, name }: LedgerRestore,
 ): Promise<void> {
-  for (const id of listScheduleIds(summary)) {
-    const stored = decodeStoredValue(
-      summary.schedules.get(ENTRY_KINDS.schedule + id)!,
-    );
-    const { definition } = decode(SCHEDULE, stored.value, "a schedule");
+  for (const { id, definition } of listSchedules(summary)) {
     const { cron, timeZone, intervalMs, missed, overlap } = definition;
     const { key, value, headers } = decodeRecord(definition.record, 0);
     await client.queues.putSchedule(name, id, {

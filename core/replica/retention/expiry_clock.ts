@@ -128,7 +128,7 @@ export class ExpiryClock implements CompactionTimes {
           "conflict",
           `The clock is ${formatDuration(jumpMs)} ahead of the expected time`,
         ),
-        { jump_ms: jumpMs },
+        { jump_ms: `${jumpMs}` },
       );
     }
     this.#isJumpReported = jumpMs > 0;

@@ -43,13 +43,21 @@ export async function readAuthor(
   signal: AbortSignal,
 ): Promise<string> {
   const entry = await ledgers.get(toAuthorKey(schedule), signal);
-  if (entry === undefined || entry.value.length === 0) return "";
+  return decodeAuthor(entry?.value, schedule.definition);
+}
+
+/** Returns the author in the value of an entry, or "" if it is not that of `definition`. */
+export function decodeAuthor(
+  value: Uint8Array | undefined,
+  definition: Definition,
+): string {
+  if (value === undefined || value.length === 0) return "";
   const { fingerprint, author } = decode(
     AUTHOR,
-    entry.value,
+    value,
     "the author of a schedule",
   );
-  return fingerprint === toFingerprint(schedule.definition)
+  return fingerprint === toFingerprint(definition)
     ? new TextDecoder().decode(author)
     : "";
 }

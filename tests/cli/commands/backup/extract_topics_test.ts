@@ -116,7 +116,7 @@ Deno.test("restore URL --topic restores a topic into a running cluster", async (
 
   await t.step("with its job IDs, results and schedules", async () => {
     await run(source, "topics delete mail --yes");
-    await run(source, `${restore} mail`);
+    assert.match(await run(source, `${restore} mail`), /"leap" \(declared by /);
     const queue = client.queue("mail");
     assert.equal((await queue.get("job"))?.result, 21);
     assert.deepEqual((await queue.schedules()).map(({ id }) => id), ["leap"]);

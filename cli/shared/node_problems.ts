@@ -46,6 +46,7 @@ export interface NodeProblem {
     | "low_memory"
     | "saturated"
     | "full_table"
+    | "restoring"
     | "retention_paused"
     | "disk_writable"
     | "records_complete"
@@ -113,6 +114,17 @@ export function* checkNodeStatus(
     };
   }
   yield* checkLogs(status);
+  if (status.restoringLogCount > 0) {
+    const names = formatLogNames(
+      status.restoringLogs,
+      status.restoringLogCount,
+    );
+    yield {
+      kind: "restoring",
+      summary: `the restore of ${names} is incomplete`,
+      detail: "producers, groups and workers wait until it is complete",
+    };
+  }
   if (status.pausedLogCount > 0) {
     yield {
       kind: "retention_paused",

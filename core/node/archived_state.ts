@@ -39,6 +39,8 @@ export interface ArchivedState {
   readonly plan: RestorePlan;
   /** The last entry that the state includes. */
   readonly lastIndex: number;
+  /** The last entry that the archive had when the state was read. */
+  readonly archivedIndex: number;
   /** The time up to which the state is known to be complete. */
   readonly timeMs: number;
 }
@@ -110,7 +112,9 @@ async function replay(
   // The restore of a backup file reuses log IDs, so earlier packs describe other logs.
   const isCurrent = stored !== undefined &&
     stored.index >= sections.storage.resetIndex;
-  return { ...read, sections, manifest: isCurrent ? stored : new Manifest() };
+  const manifest = isCurrent ? stored : new Manifest();
+  const archivedIndex = read.survey.restorable.lastIndex;
+  return { ...read, sections, manifest, archivedIndex };
 }
 
 /**

@@ -26,11 +26,13 @@ export function getWaitRemedy(
   { topic, transactionalId, needsDefaults }: KafkaWait,
 ): string {
   if (transactionalId === "") {
-    const create = `Run \`proglog topics create ${topic}\``;
-    const remedy = needsDefaults
+    const restore =
+      `If it was deleted by mistake, run \`proglog backup restore URL --topic ${topic}\``;
+    const create =
+      `${restore}. If it is new, run \`proglog topics create ${topic}\``;
+    return needsDefaults
       ? `${create}, or start the agents with --kafka-defaults to create topics on first use`
       : `${create}. With --kafka-defaults, only a client that allows automatic creation creates it`;
-    return `${remedy}. If it was deleted by mistake, use \`proglog backup restore\` instead`;
   }
   const inspect = "See `proglog cluster transactions`";
   return needsDefaults

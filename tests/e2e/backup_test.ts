@@ -120,7 +120,10 @@ Deno.test("backup overwrites files and supports pipes, and single logs can be re
       const log = JSON.parse(
         await mustRun("logs", "describe", "orders", "--json"),
       );
-      assert.deepEqual(log.labels, { team: "shop" });
+      assert.deepEqual(log.labels, {
+        team: "shop",
+        "proglog.restored-from": "2 4",
+      });
       assert.equal(await mustRun("consume", "--log", "other-monday"), "kept\n");
     });
   }));

@@ -12,6 +12,8 @@ import {
   type ArchivedState,
   findLastState,
 } from "../../../core/node/archived_state.ts";
+import { settleTransactions } from "../../../core/node/archived_transactions.ts";
+import { formatCommand } from "../../text/command_line.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { findLog } from "../copy/copy_side.ts";
@@ -48,9 +50,28 @@ export async function readDeletedState(
     (liveIds.size > 0
       ? await findLastState(hasAllExcept(new Set()), options)
       : undefined);
-  if (state !== undefined) return state;
-  const subject = names.length === 1 ? "this topic" : "all these topics";
+  if (state === undefined) throw notArchivedError(names);
+  const { topics, logs } = state.sections;
+  const logIds = names.map((name) => logs.findId(name)!)
+    .filter((id) => !liveIds.has(id))
+    .flatMap((id) => topics.findByLog(id)?.topic.logIds ?? []);
+  const [openId] = await settleTransactions(state, new Set(logIds), options);
+  if (openId === undefined || client.clusterId !== options.clusterId) {
+    return state;
+  }
   throw new ProglogError(
+    "conflict",
+    `Cannot restore yet: transaction ${
+      quoteName(openId)
+    } used the deleted topic, and can still commit. Repeat the command when it has ended, or abort it with \`${
+      formatCommand("cluster transactions abort", [openId])
+    }\``,
+  );
+}
+
+function notArchivedError(names: readonly string[]): ProglogError {
+  const subject = names.length === 1 ? "this topic" : "all these topics";
+  return new ProglogError(
     "not_found",
     `Cannot restore ${
       names.map(quoteName).join(" and ")

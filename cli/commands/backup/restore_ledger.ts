@@ -144,7 +144,15 @@ function convertKey(
   if (key.startsWith(ENTRY_KINDS.jobId)) return key;
   if (key.startsWith(ENTRY_KINDS.replacedJob)) return key;
   const entry = parseEntryKey(key);
-  if (entry === undefined || entry.kind === "death") return undefined;
+  if (entry === undefined) return undefined;
+  if (entry.kind === "death") {
+    // The queues recreate deaths, but only this entry shows that a job ran with other data.
+    const { isRetried, isCorrected } = decodeDeath(
+      decodeStoredValue(values.get(key)!),
+    );
+    const hasEnded = values.has(formatEntryKey({ ...entry, kind: "outcome" }));
+    if (!isRetried || !isCorrected || !hasEnded) return undefined;
+  }
   if (entry.kind === "failure") {
     // Without the entry of its retry, the fatal failure would describe the job as dead.
     const death = values.get(formatEntryKey({ ...entry, kind: "death" }));

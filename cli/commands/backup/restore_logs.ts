@@ -391,13 +391,19 @@ async function appendBatch(
   // An interrupted append that keeps offsets may leave a part of the batch.
   for (;;) {
     await checkLastRecord(target, batch);
+    checkNotShifted(target);
     if (batchEndOffset(batch) <= target.nextSourceOffset) return;
     await target.append(parts);
-    if (target.keepsOffsets) continue;
-    // Without the permission admin, a restore cannot close its topic to other writers.
-    if (target.endOffset === target.nextSourceOffset) return;
-    throw foreignRecordError(batch.baseOffset);
+    if (!target.keepsOffsets) return checkNotShifted(target);
   }
+}
+
+/**
+ * Throws if the records of another writer have moved the end of a target. That is possible
+ * after `topics release`, and in a restore without the permission admin.
+ */
+function checkNotShifted({ endOffset, nextSourceOffset }: CopyTarget): void {
+  if (endOffset > nextSourceOffset) throw foreignRecordError(nextSourceOffset);
 }
 
 /**

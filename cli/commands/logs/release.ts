@@ -96,7 +96,11 @@ async function release(
     const readers = isLog && plan.records > 0
       ? await describeUncommitted(client, byName.get(name)!)
       : [];
-    const remarks = [...plan.remarks, ...readers];
+    const remarks = [
+      ...describeRestore(byName.get(name)!),
+      ...plan.remarks,
+      ...readers,
+    ];
     plans.push({ ...plan, remarks, log: isLog ? name : "*" });
   });
   plans.sort((a, b) => b.records - a.records || (a.log < b.log ? -1 : 1));
@@ -129,6 +133,14 @@ async function release(
     cursorCount: sum("cursorCount"),
     logs: plans.map(({ log }) => log),
   };
+}
+
+/** Returns a warning if the release ends an incomplete restore. */
+function describeRestore({ labels }: LogInfo): string[] {
+  if (!isBeingRestored({ labels: new Map(Object.entries(labels)) })) return [];
+  return [
+    "WARNING: its restore is incomplete, and cannot resume once clients write to it, so records and positions stay missing. Repeat `proglog backup restore` instead",
+  ];
 }
 
 /** Returns a remark on the groups that use a log's topic, but that no cursor shows as its readers. */
@@ -190,9 +202,7 @@ function selectChanges(
     const labels = new Map(Object.entries(log.labels));
     if (!log.name.startsWith(prefix ?? "")) return false;
     if (names.length === 0) {
-      // Releasing an incomplete restore would open a partial topic to its clients.
-      return !isBeingRestored({ labels }) &&
-        awaitsRelease({ ...log, labels }, Date.now());
+      return awaitsRelease({ ...log, labels }, Date.now());
     }
     return labels.has(PAUSE_LABEL) &&
       (names.includes(log.name) || names.includes(log.topic ?? log.name));

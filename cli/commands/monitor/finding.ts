@@ -29,6 +29,8 @@ export interface Finding {
   readonly clock?: boolean;
   /** Set if the problem is that a follower cannot use the archive. */
   readonly archive?: boolean;
+  /** Set if the problem is that the restore of a topic is incomplete. */
+  readonly restore?: boolean;
   /** Set if the problem is that a queue assigns no job. */
   readonly queue?: boolean;
 }

@@ -64,6 +64,7 @@ const IGNORED_BY_WAIT: readonly (keyof Finding)[] = [
   "clock",
   "archive",
   "queue",
+  "restore",
 ];
 
 interface Health {

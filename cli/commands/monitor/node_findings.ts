@@ -27,6 +27,7 @@ export function toFindings(
     ...(problem.kind === "ca" && { setting: "ca" }),
     ...(problem.kind === "throttled" && { throttled: true }),
     ...(problem.kind === "low_memory" && { memory: true }),
+    ...(problem.kind === "restoring" && { restore: true }),
     ...(problem.kind === "archive_access" && { archive: true }),
     ...(problem.transaction !== undefined &&
       { transaction: problem.transaction }),
@@ -50,8 +51,10 @@ function getRemedy(
       return "Restart it with a higher memory limit or --memory-budget; `proglog cluster usage` shows its tables and pools";
     case "saturated":
       return "Let producers send larger batches (linger.ms), move consumers to followers (--kafka-offload), or give the node a faster core of its own. More cores do not raise this limit";
+    case "restoring":
+      return "If `proglog backup restore` is no longer running, run it again with the same arguments";
     case "retention_paused":
-      return "Repeat a restore that was interrupted: its topic rejects clients until then. Otherwise read the records or raise the limits, and then run `proglog topics release --all`; --dry-run shows what that deletes";
+      return "Read the records or raise the limits, and then run `proglog topics release --all`; --dry-run shows what that deletes";
     case "full_table":
       return getTableRemedy(table);
     case "disk_writable":

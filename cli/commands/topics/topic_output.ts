@@ -1,4 +1,5 @@
 /** Formats topics as text and JSON. */
+import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";
 import {
   countWithheld,
   toLogEnds,
@@ -86,7 +87,7 @@ export function formatTopicDetails(
         `${withheldCount} (reads stop at STABLE until a transaction ends)`,
       ]]
       : []),
-    ...(topic.paused.length > 0 ? [["retention", describePause(topic)]] : []),
+    ...(topic.paused.length > 0 ? [describePause(topic)] : []),
     ...Object.entries(topic.labels).filter(([key]) => !isCompactionLabel(key))
       .map((label) => ["label", label.join("=")]),
   ]);
@@ -113,12 +114,24 @@ export function formatTopicDetails(
   return [...summary, ...formatConfigs(topic), "", ...partitions];
 }
 
-function describePause({ name, partitionCount, paused }: TopicDetails): string {
+/** Returns the row about a pause of retention, or about the restore that has set it. */
+function describePause(
+  { name, partitionCount, paused, labels }: TopicDetails,
+): string[] {
+  if (isBeingRestored({ labels: new Map(Object.entries(labels)) })) {
+    return [
+      "restore",
+      "INCOMPLETE; if `proglog backup restore` was interrupted, run it again",
+    ];
+  }
   const noun = paused.length === 1 ? "partition" : "partitions";
   const scope = paused.length < partitionCount
     ? ` in ${noun} ${paused.join(", ")}`
     : "";
-  return `paused${scope}; \`proglog topics release ${name}\` resumes it`;
+  return [
+    "retention",
+    `paused${scope}; \`proglog topics release ${name}\` resumes it`,
+  ];
 }
 
 /** Formats the keys that differ from their defaults, after an empty line. */

@@ -34,8 +34,6 @@ export const CONFIRMED = "confirmed";
 
 /** The time without an append after which an incomplete copy counts as abandoned. */
 const ABANDONED_AFTER_MS = 10 * MINUTE_MS;
-/** The same for the restore of a topic, which is urgent because it blocks the clients. */
-const RESTORE_ABANDONED_AFTER_MS = MINUTE_MS / 2;
 
 /** Returns the value of the pause of all logs, if there is one. */
 export function getClusterPause(
@@ -70,7 +68,7 @@ export function keepsUnread(labels: ReadonlyMap<string, string>): boolean {
     parseKafkaCopyLabel(labels.get(KAFKA_COPY_LABEL)).keepsUnread;
 }
 
-/** Reports whether a log's pause is confirmed, or belongs to an abandoned restore or copy. */
+/** Reports whether a log's pause is confirmed, or belongs to an abandoned copy. */
 export function awaitsRelease(
   { labels, nextOffset, createdMs = 0, appendedMs = 0 }: {
     readonly labels: ReadonlyMap<string, string>;
@@ -82,13 +80,12 @@ export function awaitsRelease(
 ): boolean {
   const pause = labels.get(PAUSE_LABEL);
   if (pause !== UNCHECKED) return pause !== undefined;
+  // A release would open a partial topic to its clients.
+  if (isBeingRestored({ labels })) return false;
   // The appends after the end of a copy are those of producers, which may never stop.
   const copy = parseKafkaCopyLabel(labels.get(KAFKA_COPY_LABEL));
-  const idleMaxMs = isBeingRestored({ labels })
-    ? RESTORE_ABANDONED_AFTER_MS
-    : ABANDONED_AFTER_MS;
   return (copy.isClosed && nextOffset > copy.offset) ||
-    nowMs - Math.max(createdMs, appendedMs) > idleMaxMs;
+    nowMs - Math.max(createdMs, appendedMs) > ABANDONED_AFTER_MS;
 }
 
 /** Returns the names of the logs whose pause only an operator will remove. */
@@ -109,6 +106,14 @@ export function* listPausedLogs(
     paused,
     (log) => awaitsRelease(log, nowMs) ? log.name : undefined,
   );
+}
+
+/** Returns the names of the logs whose restore is incomplete. */
+export function* listRestoringLogs(
+  logs: Pick<Logs, "findBySettings">,
+): Steps<string[]> {
+  const restoring = yield* logs.findBySettings(isBeingRestored);
+  return restoring.map(({ name }) => name);
 }
 
 /** Returns the command that sets the pause of one log or of all. An empty value removes it. */

@@ -20,6 +20,7 @@ import {
   type NewEntry,
 } from "../ledger/types.ts";
 import {
+  decodeDeath,
   decodeFailure,
   decodeOutcome,
   parseEntryKey,
@@ -93,13 +94,14 @@ function decodeEntries(ownerId: LogId, records: Uint8Array): NewEntry[] {
   return entries;
 }
 
-/** Reports whether a record is a valid ID, outcome, failure or replacement of a job. */
+/** Reports whether a record is a valid ID, outcome, failure, retry or replacement of a job. */
 function isJobEntry(key: string, stored: Uint8Array): boolean {
   try {
     const entry = decodeStoredValue(stored);
     const kind = parseEntryKey(key)?.kind;
     if (kind === "outcome") decodeOutcome(entry);
     else if (kind === "failure") decodeFailure(entry);
+    else if (kind === "death") return decodeDeath(entry).isRetried;
     else if (key.startsWith(ENTRY_KINDS.jobId)) {
       decode(POSITION, entry.value, "the position of a job");
       return entry.offsets.length === 1;

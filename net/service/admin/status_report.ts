@@ -1,5 +1,8 @@
 /** Combines the status of the process and of its Raft groups into one report. */
-import { listPausedLogs } from "../../../core/cluster/logs/retention_pause.ts";
+import {
+  listPausedLogs,
+  listRestoringLogs,
+} from "../../../core/cluster/logs/retention_pause.ts";
 import { nameBlockingMembers } from "../../../core/cluster/replica_status.ts";
 import type { Histogram } from "../../../core/collections/histogram.ts";
 import type * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
@@ -25,6 +28,9 @@ export async function statusReport(
   const paused = replica.isLeader
     ? await timeSlicer.run(listPausedLogs(replica.logs, clock.wallMs()))
     : [];
+  const restoring = replica.isLeader
+    ? await timeSlicer.run(listRestoringLogs(replica.logs))
+    : [];
   return {
     ...status,
     ...await credentialReport(node),
@@ -32,6 +38,8 @@ export async function statusReport(
     retentionMs: toApiLimit(replica.retention.ageMaxMs),
     pausedLogs: paused.slice(0, PAUSED_LOGS_MAX),
     pausedLogCount: paused.length,
+    restoringLogs: restoring.slice(0, PAUSED_LOGS_MAX),
+    restoringLogCount: restoring.length,
     recordBytesMax,
     nowMs: Math.floor(clock.wallMs()),
     nodeId: node.nodeId,

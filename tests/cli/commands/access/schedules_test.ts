@@ -98,3 +98,14 @@ Deno.test("a note quotes the ID of a schedule, and hides it from a caller that c
     assert.match(out, /1 schedule on topics that you may not see/);
     assert.doesNotMatch(out, /a;b/);
   }));
+
+Deno.test("a restore names the user who had declared each schedule", () =>
+  withSecureCluster(async (cluster) => {
+    const { expect, run } = cluster;
+    await expect("topics create orders", /orders/);
+    const shop = await createUser(cluster, "shop --grant produce:orders");
+    await expect("queues schedule orders promo x --every 1h", /set/, shop);
+    assert.equal((await run("backup take $D/f")).code, 0);
+    const { err } = await run("backup restore $D/f --topic orders=copy");
+    assert.match(err, /"promo" \(declared by shop\)/);
+  }));

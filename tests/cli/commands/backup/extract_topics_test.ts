@@ -116,7 +116,7 @@ Deno.test("restore URL --topic restores a topic into a running cluster", async (
 
   await t.step("with its job IDs, results and schedules", async () => {
     await run(source, "topics delete mail --yes");
-    assert.match(await run(source, `${restore} mail`), /"leap" \(declared by /);
+    await run(source, `${restore} mail`);
     const queue = client.queue("mail");
     assert.equal((await queue.get("job"))?.result, 21);
     assert.deepEqual((await queue.schedules()).map(({ id }) => id), ["leap"]);
@@ -231,6 +231,32 @@ Deno.test("restore URL --topic selects the topic of a name that was deleted last
   await cluster.create("pay", "unrelated");
   await run(cluster, `${restore} pay=third`);
   assert.deepEqual(await read(cluster, "third"), ["0 old", "1 new"]);
+});
+
+Deno.test("restore URL --topic follows the outcome of a transaction that outlived the deletion", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  const url = `file://${cluster.directory}/archive`;
+  Deno.mkdirSync(`${cluster.directory}/archive`);
+  await run(cluster, `backup enable --archive ${url}`);
+  await run(cluster, "backup set --backup-every 1s");
+  await waitForArchive(cluster, url);
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const producer = await TransactionalProducer.start(kafka, "transfer");
+  for (const [topic, expected] of [["commit", ["0 debit"]], ["abort", []]]) {
+    await cluster.create(topic);
+    await producer.send({ topic }, ["debit"]);
+    await run(cluster, `topics delete ${topic} --yes`);
+    const restore = `backup restore ${url} --topic ${topic}`;
+    assert.match(
+      await fail(cluster, restore),
+      /"transfer" .* can still commit/,
+    );
+    await producer[topic]();
+    await run(cluster, restore);
+    assert.deepEqual(await read(cluster, topic), expected);
+  }
 });
 
 Deno.test("restore URL --topic omits aborted, open and superseded records", async () => {

@@ -51,6 +51,16 @@ Deno.test("a topic rejects its clients until its restore is complete", async () 
     assert.notEqual(code, 0, line);
     assert.match(err, /until its restore is complete/, line);
   }
+  assert.match(
+    (await cluster.run(["status", "--check"])).out,
+    /the restore of .*mail is incomplete/,
+  );
+  assert.match(
+    await run(cluster, "topics describe mail"),
+    /restore +INCOMPLETE/,
+  );
+  const release = await cluster.run(["topics", "release", "mail", "--dry-run"]);
+  assert.match(release.out + release.err, /WARNING: its restore is incomplete/);
   await using kafka = await KafkaClient.connect(cluster.kafkaPort);
   const metadata = await kafka.request(METADATA, 9, {
     topics: [{ name: "mail" }],

@@ -86,6 +86,25 @@ Deno.test("restore --topic gives a group its offsets and its lag back", async ()
   assert.equal(lag.records, 4);
 });
 
+Deno.test("restore --topic does not show the failed value of a job that ran with other data", async () => {
+  await using cluster = await TestCluster.start();
+  const queue = cluster.client.queue("mail");
+  await queue.add("bad", { id: "a" });
+  const worker = queue.work(({ data }) => {
+    if (data === "bad") throw new Error("rejected");
+    return data;
+  }, { attemptsMax: 1 });
+  await queue.waitFor("a").catch(() => undefined);
+  await run(cluster, 'queues retry mail --id a --value "good"');
+  while ((await queue.get("a")).state !== "done") await queue.waitFor("a");
+  await worker.close();
+  await run(cluster, `backup take ${cluster.directory}/f`);
+  await run(cluster, `backup restore ${cluster.directory}/f --topic mail=copy`);
+  const { out } = await cluster.run("queues show copy --id a".split(" "));
+  assert.match(out, /retried with other data/);
+  assert.doesNotMatch(out, /"bad"/);
+});
+
 Deno.test("restore --topic keeps an offset that is too high to reserve one by one", async () => {
   await using cluster = await TestCluster.start();
   const { client } = cluster;

@@ -288,7 +288,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   restore_disturbed: "",
   restore_topic: "If `proglog backup restore` was interrupted, run it again",
   restored_log:
-    "Restore it under another name, as `--topic orders=orders-restored` does, or rename or delete that topic first",
+    "Restore it under another name, with --topic NAME=NEW-NAME, or delete the existing topic if you do not need its records",
   restore:
     "Start a new cluster with empty data directories, and point --addr at one of its nodes",
   rotation:

@@ -69,18 +69,20 @@ export function readArchivedState(
 
 /**
  * Resolves to the last state up to the target that `isWanted` accepts, or to undefined
- * if the archive can restore none. It goes back one restore point at a time.
+ * if the archive can restore none. It goes back one restore point at a time, up to `pointsMax`.
  */
 export async function findLastState(
   isWanted: (sections: Sections) => boolean,
   options: RestoreReadOptions,
+  pointsMax: number = Infinity,
 ): Promise<ArchivedState | undefined> {
-  for (let { target } = options;;) {
+  for (let { target } = options, count = 1;; count++) {
     let foundIndex: number | undefined;
     const state = await replay({ ...options, target }, (sections, index) => {
       if (isWanted(sections)) foundIndex = index;
     });
     if (isWanted(state.sections)) return state;
+    if (foundIndex === undefined && count >= pointsMax) return undefined;
     const index = foundIndex ??
       Math.min(state.plan.point.baseIndex, state.lastIndex - 1);
     target = { kind: "entry", index };

@@ -6,7 +6,6 @@ import { ProglogError } from "../../../core/errors.ts";
 import {
   type ArchivedState,
   readArchivedRecords,
-  readArchivedState,
 } from "../../../core/node/archived_state.ts";
 import type { ObjectStore } from "../../../core/object_store.ts";
 import { formatIsoTime } from "../../../core/text/iso_time.ts";
@@ -20,7 +19,7 @@ import { openObjectStore } from "../../../net/store/open.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { formatRecordCount } from "../../text/units.ts";
-import { readDeletedState } from "./deleted_state.ts";
+import { readDeletedState, readTargetState } from "./select_state.ts";
 import { findLog } from "../copy/copy_side.ts";
 import { readPositions } from "../copy/copy_target.ts";
 import { type BackupInput, toBackupInput } from "./backup.ts";
@@ -73,26 +72,9 @@ export async function extractTopics(
       );
     }
     printNotice(`reading the state at ${time} (entry ${state.lastIndex})`);
-    if (getTarget(options).kind === "latest") describeChoice(state, options);
     return await writeTemporaryBackup({ store, clusterId, state }, options);
   } finally {
     store.close();
-  }
-}
-
-/** Prints which of the topics that have had a name is restored. */
-function describeChoice(
-  { sections: { logs } }: ArchivedState,
-  { names }: ExtractOptions,
-): void {
-  for (const { from } of names) {
-    const { createdMs } = logs.get(logs.findId(from)!)!;
-    if (!createdMs) continue;
-    printNotice(
-      `this is the topic ${from} that was created at ${
-        formatIsoTime(createdMs)
-      }; --to selects an earlier one of that name`,
-    );
   }
 }
 
@@ -114,13 +96,12 @@ async function readState(
   const common = { store, clusterId, target, allowMissingPacks };
   const state = await withProgress((callbacks) => {
     const readOptions = { ...common, ...callbacks, nowMs: Date.now() };
-    return target.kind === "latest"
-      ? readDeletedState(
-        options.client,
-        options.names.map(({ from }) => from),
-        readOptions,
-      )
-      : readArchivedState(readOptions);
+    const read = target.kind === "latest" ? readDeletedState : readTargetState;
+    return read(
+      options.client,
+      options.names.map(({ from }) => from),
+      readOptions,
+    );
   });
   const other = interrupted.find(({ index }) => index !== state.lastIndex);
   if (other === undefined) return state;

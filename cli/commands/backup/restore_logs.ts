@@ -367,19 +367,24 @@ async function completeLogs(
 }
 
 /**
- * Returns the label with which a log continues a deleted topic of this cluster. A Kafka
- * consumer that has kept running would otherwise start again from the first record.
+ * Returns the label that marks the restored records, and names the deleted topic of this
+ * cluster that they continue. Without it, a Kafka consumer that has kept running would
+ * start again from the first record.
  */
 function labelOrigin(
   { contents: { head, sections }, status }: SelectionContext,
   { log, name }: LogSelection,
   endOffset: number | undefined,
 ): Record<string, string> {
-  const isSuccessor = status?.clusterId === head.clusterId && name === log.name;
-  if (!isSuccessor || endOffset === undefined) return {};
+  if (status === undefined || endOffset === undefined) return {};
+  const isSuccessor = status.clusterId === head.clusterId && name === log.name;
   const firstLogId = sections.topics.findByLog(log.id)?.topic.logIds[0] ??
     log.id;
-  return { [LOG_SETTINGS.restoredFrom.label]: `${firstLogId} ${endOffset}` };
+  return {
+    [LOG_SETTINGS.restoredFrom.label]: `${
+      isSuccessor ? firstLogId : "-"
+    } ${endOffset}`,
+  };
 }
 
 /** Appends the records of a batch that the target lacks. `parts` holds them all. */

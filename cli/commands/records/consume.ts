@@ -50,6 +50,7 @@ import {
   followLogUntil,
   followTopicUntil,
   type WaitOptions,
+  warnIfRestoredLater,
 } from "./consume_until.ts";
 import { outputOption } from "./exec_output.ts";
 import { parseFormat } from "./record_format.ts";
@@ -317,7 +318,8 @@ async function consume(command: ConsumeCommand): Promise<void> {
       ...readClientOptions(command),
       readsFromAddrs: consistency === "local",
     };
-    await withClient(connection, (client, onWarning) => {
+    await withClient(connection, async (client, onWarning) => {
+      await warnIfRestoredLater(client, topic ?? log, options.until);
       const task = {
         options,
         range: { ...range, onWarning },

@@ -272,8 +272,8 @@ export const LOG_SETTINGS = {
     inheritedBy: [],
   },
   /**
-   * The deleted topic that a restored log continues: the ID of that topic's first log,
-   * and the offset up to which both have the same records.
+   * The origin of a restored log: the ID of the first log of the deleted topic that it
+   * continues, or "-", and the end of the restored records.
    */
   restoredFrom: {
     type: "label",

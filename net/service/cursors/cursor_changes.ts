@@ -62,7 +62,7 @@ import {
   type OpenedLog,
   openLog,
   resolvePosition,
-  searchTailPosition,
+  searchPosition,
 } from "./open_cursor.ts";
 import { previewFeature, withFeature } from "../requests/level_raise.ts";
 import { CURSORS, QUEUES } from "../../../core/cluster/section_tags.ts";
@@ -88,7 +88,7 @@ export async function putCursor(
   call: Call,
   request: Plain<PutCursorRequest>,
 ): Promise<CursorInfo | Cold> {
-  const search = searchTailPosition(raftGroup, call, request);
+  const search = searchPosition(raftGroup, call, request);
   const position = search === undefined ? request : await search;
   const openedLog = openLog(raftGroup, request.log, call);
   const ref = cursorRef(openedLog, request.name);
@@ -181,7 +181,7 @@ export async function resetCursor(
   call: Call,
   request: Plain<ResetRequest>,
 ): Promise<Fields<ResetResponse> | Cold> {
-  const search = searchTailPosition(raftGroup, call, request);
+  const search = searchPosition(raftGroup, call, request);
   const position = search === undefined ? request : await search;
   const openedLog = openLog(raftGroup, request.log, call);
   const cursor = requireCursor(raftGroup, openedLog, request.name);

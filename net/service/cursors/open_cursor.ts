@@ -21,6 +21,7 @@ import { resolveStart } from "../records/fetch.ts";
 import { findTailOffset } from "../records/tail_search.ts";
 import { Start as ApiStart } from "../../rpc/gen/log/v1/log_pb.ts";
 import { parseLogName } from "../access/guard.ts";
+import { searchRestoredTime } from "../records/restored_times.ts";
 
 const STARTS: Readonly<Record<number, Start>> = {
   [ApiStart.EARLIEST]: "earliest",
@@ -97,20 +98,26 @@ export interface RequestedPosition {
 }
 
 /**
- * Converts a position that counts records from the end of a log with gaps to an
- * offset. Returns undefined for any other position, which needs no search.
+ * Converts a position to an offset if that needs a long search: one that counts records from
+ * the end of a log with gaps, or a time before a restore. Returns undefined for any other.
  */
-export function searchTailPosition(
+export function searchPosition(
   raftGroup: RaftGroup,
   call: Call,
   request: RequestedPosition & { readonly log: string },
 ): Promise<RequestedPosition> | undefined {
-  if (request.start !== ApiStart.TAIL) return undefined;
+  const { start, offset: value } = request;
+  if (start !== ApiStart.TAIL && start !== ApiStart.TIME) return undefined;
   const { name, log } = openLog(raftGroup, request.log, call);
-  if (!log.mayHaveGaps) return undefined;
+  if (start === ApiStart.TAIL && !log.mayHaveGaps) return undefined;
   const context = leaderAccessContext(raftGroup, name, call);
-  const search = { ...context, log, timeSlicer: raftGroup.timeSlicer };
-  return findTailOffset(search, request.offset).then((offset) => {
+  const search = start === ApiStart.TIME
+    ? searchRestoredTime(raftGroup, log, call, value)
+    : findTailOffset(
+      { ...context, log, timeSlicer: raftGroup.timeSlicer },
+      value,
+    );
+  return search?.then((offset) => {
     context.recheck();
     return { start: ApiStart.OFFSET, offset };
   });

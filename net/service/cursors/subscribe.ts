@@ -60,7 +60,7 @@ import {
   type OpenedLog,
   openLog,
   resolvePosition,
-  searchTailPosition,
+  searchPosition,
 } from "./open_cursor.ts";
 import { countLostRecords } from "./cursor_lag.ts";
 import { requireRestored } from "../logs/restore_gate.ts";
@@ -151,7 +151,7 @@ async function ensureCursor(
     return ref;
   }
   if (open.mustExist) throw noSuchCursorError(ref);
-  const search = searchTailPosition(raftGroup, call, open);
+  const search = searchPosition(raftGroup, call, open);
   const offset = resolvePosition(log, search ? await search : open);
   if (isCold(offset)) return offset;
   if (groupId) {

@@ -37,7 +37,7 @@ import {
   type OpenedLog,
   openLog,
   resolvePosition,
-  searchTailPosition,
+  searchPosition,
 } from "../cursors/open_cursor.ts";
 import { leaderContext } from "../leader_reads.ts";
 import { planReport } from "../plan_report.ts";
@@ -254,9 +254,8 @@ async function resolveMove(
   },
 ): Promise<Move> {
   const log = findLogName(raftGroup, target);
-  const position =
-    await searchTailPosition(raftGroup, call, { ...request, log }) ??
-      request;
+  const position = await searchPosition(raftGroup, call, { ...request, log }) ??
+    request;
   return await readWhenWarm(leaderContext(raftGroup, call), () => {
     const opened = openLog(raftGroup, findLogName(raftGroup, target), call);
     const isPastEnd = position.start === Start.OFFSET &&

@@ -35,6 +35,7 @@ import {
   splitRecords,
 } from "./record_batch.ts";
 import { findTailOffset } from "./tail_search.ts";
+import { searchRestoredTime } from "./restored_times.ts";
 
 /** An end offset that no log reaches. */
 export const NO_END = offset(Number.MAX_SAFE_INTEGER);
@@ -80,9 +81,8 @@ export async function fetchBatch(
   const { raftGroup, name, log } = opened;
   const access = new ReadAccess(raftGroup, name, call);
   const bytesMax = request.batchBytesMax || 1;
-  const position = needsTailSearch(log, request)
-    ? await searchTail(opened, call, request.offset)
-    : request;
+  const search = searchStart(opened, call, request);
+  const position = search === undefined ? request : await search;
   return await readWithReservation({ log, bytesMax, call }, (bytesMax) => {
     access.check();
     const from = resolveStart(log, position);
@@ -126,19 +126,29 @@ export function canReadGaps(request: FetchRequest): boolean {
   return request.acceptsGaps === true || request.batchBytesMax === 0;
 }
 
-/** Reports whether a start must be passed to `searchTail` before `resolveStart`. */
-export function needsTailSearch(
-  log: ServedLog,
-  { start }: Pick<FetchRequest, "start">,
-): boolean {
-  return start === "tail" && log.mayHaveGaps;
+/**
+ * Converts a start that needs a long search to a position for `resolveStart`. Returns
+ * undefined for any other start.
+ */
+export function searchStart(
+  readable: ReadableLog,
+  call: Call,
+  { start, offset }: Pick<FetchRequest, "start" | "offset">,
+): Promise<Pick<FetchRequest, "start" | "offset">> | undefined {
+  const { raftGroup, log } = readable;
+  if (start === "tail" && log.mayHaveGaps) {
+    return searchTail(readable, call, offset);
+  }
+  if (start !== "time") return undefined;
+  return searchRestoredTime(raftGroup, log, call, offset)
+    ?.then((offset) => ({ start: "offset", offset }));
 }
 
 /**
  * Returns the start of the last `count` records of a log with gaps, as a
  * position for `resolveStart`.
  */
-export async function searchTail(
+async function searchTail(
   { raftGroup, name, log }: ReadableLog,
   call: Call,
   count: number,

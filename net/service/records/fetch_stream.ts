@@ -32,14 +32,13 @@ import type {
 import {
   canReadGaps,
   keyFilterError,
-  needsTailSearch,
   NO_END,
   openForReading,
   type ReadableLog,
   readBatch,
   readWithReservation,
   resolveStart,
-  searchTail,
+  searchStart,
   toResponse,
 } from "./fetch.ts";
 import { coverGap, coverGaps, extendEnd, hasGaps } from "./gaps.ts";
@@ -133,9 +132,8 @@ async function sendRecords(stream: StreamState): Promise<Offset> {
   const appendTimes = key === undefined
     ? request.appendTimes ?? "first"
     : "all";
-  const position = needsTailSearch(log, request)
-    ? await searchTail(stream, call, request.offset)
-    : request;
+  const search = searchStart(stream, call, request);
+  const position = search === undefined ? request : await search;
   const start = resolveStart(log, position);
   const context = {
     signal: call.signal,

@@ -13,6 +13,7 @@ import {
   type SearchContext,
   type TailPartition,
 } from "./tail.ts";
+import { searchRestoredTime } from "../records/restored_times.ts";
 
 /** The number of searches by time that may wait for storage at once. */
 const CONCURRENT_SEARCHES = 16;
@@ -117,12 +118,16 @@ async function findOffsetsAtTime(
     partitions.entries().filter(([, { appendedMs }]) => appendedMs >= timeMs),
     CONCURRENT_SEARCHES,
     async ([index, { log }]) => {
-      offsets[index] = await readWhenWarm(
-        context,
-        () =>
-          context.raftGroup.timeSlicer.deferIfDue("catch_up") ??
-            log.offsetAtTime(timeMs),
-      );
+      offsets[index] = await searchRestoredTime(context.raftGroup, log, {
+        signal: context.signal,
+        deadlineMs: context.deadlineMs,
+      }, timeMs) ??
+        await readWhenWarm(
+          context,
+          () =>
+            context.raftGroup.timeSlicer.deferIfDue("catch_up") ??
+              log.offsetAtTime(timeMs),
+        );
     },
   );
   return offsets;

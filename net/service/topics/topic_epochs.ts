@@ -36,20 +36,28 @@ function toEpoch(firstLogId: number): number {
   return EPOCH_MIN + firstLogId % EPOCH_MIN;
 }
 
-/**
- * Returns the epoch of the deleted topic from which a log was restored, and the offset up
- * to which both have the same records. Returns undefined for any other log.
- */
-export function findPredecessor(
+/** The origin of a log that `backup restore --topic` has created. */
+export interface RestoreOrigin {
+  /** The epoch of the deleted topic that the log continues, if it does. */
+  readonly epoch: number | undefined;
+  /** The offset after the last restored record. */
+  readonly endOffset: number;
+}
+
+/** Returns the origin of a restored log, or undefined for any other log. */
+export function findOrigin(
   { logs }: Pick<GroupReplica, "logs">,
   logId: LogId,
-): { readonly epoch: number; readonly endOffset: number } | undefined {
+): RestoreOrigin | undefined {
   const label = logs.settings(logId)?.labels.get(
     LOG_SETTINGS.restoredFrom.label,
   );
-  const match = /^(\d+) (\d+)$/.exec(label ?? "");
-  if (match === null) return undefined;
-  return { epoch: toEpoch(Number(match[1])), endOffset: Number(match[2]) };
+  const [, id, end] = /^(\d+|-) (\d+)$/.exec(label ?? "") ?? [];
+  if (end === undefined) return undefined;
+  return {
+    epoch: id === "-" ? undefined : toEpoch(Number(id)),
+    endOffset: Number(end),
+  };
 }
 
 /** Reports whether a client's epoch belongs to another topic than `topic`. */

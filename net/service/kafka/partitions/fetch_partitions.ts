@@ -6,7 +6,7 @@ import type { LogId } from "../../../../core/ids.ts";
 import { offsetAfter } from "../../../../core/log/record/batch_offsets.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import {
-  findPredecessor,
+  findOrigin,
   isOtherEpoch,
   replacedTopicError,
 } from "../../topics/topic_epochs.ts";
@@ -249,8 +249,8 @@ export class PartitionFetch {
       }
       if (history.staleOffsets.isStale(read, partition.logId)) {
         // The offset is still valid if the topic was restored.
-        const predecessor = findPredecessor(raftGroup.replica, partition.logId);
-        if (offset > (predecessor?.endOffset ?? 0)) {
+        const origin = findOrigin(raftGroup.replica, partition.logId);
+        if (origin?.epoch === undefined || offset > origin.endOffset) {
           return rangeError ??= staleOffsetError(read);
         }
       }

@@ -77,6 +77,7 @@ import {
   type ScannedRecord,
 } from "../../record_scan.ts";
 import { checkCursorNotDenied } from "../../cursors/cursor_access.ts";
+import { findOrigin } from "../../topics/topic_epochs.ts";
 
 /**
  * How far a leader's clock is assumed to be behind that of an earlier leader,
@@ -494,8 +495,10 @@ export class JobInspector {
 
   async #readDeath(offset: number): Promise<AgedDeath | undefined> {
     const { queue } = this;
-    // Only a write to the store creates such an entry.
-    if (queue.store.summary.version === 0) return undefined;
+    // Only a write to the store or a restore creates such an entry.
+    const isRestored =
+      findOrigin(this.#raftGroup.replica, queue.logId) !== undefined;
+    if (queue.store.summary.version === 0 && !isRestored) return undefined;
     return await readDeath(
       this.#raftGroup,
       { queue, offset },

@@ -21,7 +21,7 @@ import {
   cursorRef,
   type OpenedLog,
   resolvePosition,
-  searchTailPosition,
+  searchPosition,
 } from "../../cursors/open_cursor.ts";
 import type { Plain } from "../../../rpc/types.ts";
 import type { QueueOptions as QueueOptionsMessage } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
@@ -105,7 +105,7 @@ export async function openQueue(
   }
   const ref = cursorRef(openedLog, options.queue);
   const search = replica.queues.get(ref) === undefined
-    ? searchTailPosition(raftGroup, call, { ...options, log: openedLog.name })
+    ? searchPosition(raftGroup, call, { ...options, log: openedLog.name })
     : undefined;
   const position = search === undefined ? options : await search;
   await finishReplacements(raftGroup, ref.logId);

@@ -196,6 +196,10 @@ Deno.test("restore URL --topic waits for a deletion, and finds it behind later r
   await run(cluster, "topics delete pay --yes");
   const restore = `backup restore ${url} --topic pay`;
   assert.match(await fail(cluster, restore), /archive ends at entry/);
+  assert.match(
+    await fail(cluster, `${restore} --to 0s`),
+    /archive ends at entry/,
+  );
 
   await run(cluster, "backup set --backup-every 1s");
   for (const name of ["x", "y"]) {
@@ -231,6 +235,13 @@ Deno.test("restore URL --topic selects the topic of a name that was deleted last
   await cluster.create("pay", "unrelated");
   await run(cluster, `${restore} pay=third`);
   assert.deepEqual(await read(cluster, "third"), ["0 old", "1 new"]);
+
+  await run(cluster, "topics delete pay --yes");
+  const err = await fail(cluster, `${restore} pay`);
+  const [, index] = /two topics .* --to-entry (\d+) for the one with 2 records/
+    .exec(err);
+  await run(cluster, `${restore} pay --to-entry ${index}`);
+  assert.deepEqual(await read(cluster, "pay"), ["0 old", "1 new"]);
 });
 
 Deno.test("restore URL --topic follows the outcome of a transaction that outlived the deletion", async () => {

@@ -119,3 +119,38 @@ Deno.test("a Kafka consumer that outlives the deletion keeps its position in the
   assert.equal(await findEnd(leaderEpoch), 3);
   assert.equal(await findEnd(leaderEpoch + 100), 0);
 });
+
+Deno.test("a time before the deletion selects the same records in the restored topic", async () => {
+  await using cluster = await TestCluster.start();
+  const pause = () => new Promise((resolve) => setTimeout(resolve, 10));
+  await cluster.create("pay", "early");
+  await pause();
+  const time = new Date().toISOString();
+  await pause();
+  await cluster.client.produce(["late"], { log: "pay" });
+  await run(cluster, `backup take ${cluster.directory}/f`);
+  await run(cluster, "topics delete pay --yes");
+  await run(cluster, `backup restore ${cluster.directory}/f --topic pay`);
+  await cluster.client.produce(["new"], { log: "pay" });
+
+  for (const flag of ["--topic", "--log"]) {
+    assert.equal(
+      await run(cluster, `consume ${flag} pay --since ${time}`),
+      "late\nnew\n",
+    );
+  }
+  await run(cluster, `groups reset billing --topic pay --to @${time} --yes`);
+  const { topics } = await cluster.client.groups.describe("billing");
+  assert.equal(topics[0].partitions[0].committedOffset, 1);
+  const { err } = await cluster.run([
+    "consume",
+    "--topic",
+    "pay",
+    "--until",
+    time,
+  ]);
+  assert.match(
+    err,
+    /--until compares append times, and topic pay was restored/,
+  );
+});

@@ -88,12 +88,12 @@ Deno.test("restore --topic gives a group its offsets and its lag back", async ()
 
 Deno.test("restore --topic does not show the failed value of a job that ran with other data", async () => {
   await using cluster = await TestCluster.start();
-  const queue = cluster.client.queue("mail");
+  const queue = cluster.client.queue("mail", { attemptsMax: 1 });
   await queue.add("bad", { id: "a" });
   const worker = queue.work(({ data }) => {
     if (data === "bad") throw new Error("rejected");
     return data;
-  }, { attemptsMax: 1 });
+  });
   await queue.waitFor("a").catch(() => undefined);
   await run(cluster, 'queues retry mail --id a --value "good"');
   while ((await queue.get("a")).state !== "done") await queue.waitFor("a");

@@ -1,0 +1,230 @@
+/**
+ * Selects the state from which `backup restore URL --topic` restores.
+ * Several topics may have had the name, and the archive lags behind its cluster.
+ */
+import { Catalog, listBackup } from "../../../core/archive/catalog.ts";
+import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts";
+import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";
+import type { Sections } from "../../../core/cluster/sections.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { quoteName } from "../../../core/names.ts";
+import {
+  type ArchivedState,
+  findLastState,
+  readArchivedState,
+} from "../../../core/node/archived_state.ts";
+import { settleTransactions } from "../../../core/node/archived_transactions.ts";
+import { formatCommand } from "../../text/command_line.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import { printNotice } from "../../terminal/output.ts";
+import { findLog } from "../copy/copy_side.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
+import { formatIsoTime } from "../../../core/text/iso_time.ts";
+import { formatRecordCount } from "../../text/units.ts";
+
+/** The longest wait for the archive to catch up: three times the default interval of uploads. */
+const CATCH_UP_MS_MAX = 30_000;
+const POLL_INTERVAL_MS = 500;
+/** The number of restore points that are searched for an earlier topic of the same name. */
+const EARLIER_POINTS_MAX = 3;
+
+/**
+ * Resolves to the last state with the topics that were deleted under these names, or else
+ * to the last state with any topics of these names. Incomplete restores do not count.
+ */
+export async function readDeletedState(
+  client: ProglogClient,
+  names: readonly string[],
+  options: RestoreReadOptions,
+): Promise<ArchivedState> {
+  const liveIds = await findLiveIds(client, names);
+  if (client.clusterId !== options.clusterId) liveIds.clear();
+  else await waitForArchive(options, await requireProgress(client));
+  const hasAllExcept =
+    (excluded: ReadonlySet<number>) => ({ logs }: Sections): boolean =>
+      names.every((name) => {
+        const id = logs.findId(name);
+        return id !== undefined && !excluded.has(id) &&
+          !isBeingRestored(logs.settings(id)!);
+      });
+  const state = await findLastState(hasAllExcept(liveIds), options) ??
+    (liveIds.size > 0
+      ? await findLastState(hasAllExcept(new Set()), options)
+      : undefined);
+  if (state === undefined) throw notArchivedError(names);
+  for (const name of names) await checkUnambiguous(state, name, options);
+  const { topics, logs } = state.sections;
+  const logIds = names.map((name) => logs.findId(name)!)
+    .filter((id) => !liveIds.has(id))
+    .flatMap((id) => topics.findByLog(id)?.topic.logIds ?? []);
+  const [openId] = await settleTransactions(state, new Set(logIds), options);
+  if (openId === undefined || client.clusterId !== options.clusterId) {
+    return state;
+  }
+  throw new ProglogError(
+    "conflict",
+    `Cannot restore yet: transaction ${
+      quoteName(openId)
+    } used the deleted topic, and can still commit. Repeat the command when it has ended, or abort it with \`${
+      formatCommand("cluster transactions abort", [openId])
+    }\``,
+  );
+}
+
+/**
+ * Throws if another topic of the same name was deleted shortly before, unless the later one
+ * was restored from it. The later one is often a replacement that a client has created.
+ */
+async function checkUnambiguous(
+  state: ArchivedState,
+  name: string,
+  options: RestoreReadOptions,
+): Promise<void> {
+  const { id, labels, createdMs } = state.sections.logs.get(
+    state.sections.logs.findId(name)!,
+  )!;
+  if (!createdMs || labels.has(LOG_SETTINGS.restoredFrom.label)) return;
+  const hasOther = ({ logs }: Sections): boolean => {
+    const other = logs.findId(name);
+    return other !== undefined && other !== id &&
+      !isBeingRestored(logs.settings(other)!);
+  };
+  const target = {
+    kind: "time",
+    toMs: createdMs,
+    nowMs: options.nowMs,
+  } as const;
+  const earlier = await findLastState(
+    hasOther,
+    { ...options, target },
+    EARLIER_POINTS_MAX,
+  ).catch((error) => {
+    // The archive may not reach back to the creation.
+    if (!isProglogError(error) || !error.details.kind?.startsWith("restore_")) {
+      throw error;
+    }
+  });
+  if (earlier === undefined) return;
+  const choices = [earlier, state].map((it) => describeChoice(it, name));
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot restore ${quoteName(name)}: two topics have had this name. Pass ${
+      choices.join(", or ")
+    }`,
+  );
+}
+
+function describeChoice(
+  { sections: { logs, topics }, lastIndex, timeMs }: ArchivedState,
+  name: string,
+): string {
+  const count = topics.findByLog(logs.findId(name)!)!.topic.logIds
+    .map((id) => logs.get(id)!)
+    .reduce((sum, log) => sum + log.nextOffset - log.startOffset, 0);
+  return `--to-entry ${lastIndex} for the one with ${
+    formatRecordCount(count)
+  } at ${formatIsoTime(timeMs)}`;
+}
+
+function notArchivedError(names: readonly string[]): ProglogError {
+  const subject = names.length === 1 ? "this topic" : "all these topics";
+  return new ProglogError(
+    "not_found",
+    `Cannot restore ${
+      names.map(quoteName).join(" and ")
+    }: no state that the archive keeps has ${subject}; \`proglog backup status\` shows how far back it reaches`,
+  );
+}
+
+/**
+ * Resolves to the state at a time or an entry. If the state at a time is the last one in
+ * the archive, the archive may lack earlier entries, so it waits for them.
+ */
+export async function readTargetState(
+  client: ProglogClient,
+  names: readonly string[],
+  options: RestoreReadOptions,
+): Promise<ArchivedState> {
+  const state = await readArchivedState(options);
+  if (options.target.kind !== "time" || state.lastIndex < state.archivedIndex) {
+    return state;
+  }
+  const liveIds = await findLiveIds(client, names);
+  if (client.clusterId !== options.clusterId) return state;
+  // Without the status, a topic that is gone still proves that there are later entries.
+  const isBehind = names.some((name) =>
+    !liveIds.has(state.sections.logs.findId(name) ?? -1)
+  );
+  const progress = await readProgress(client) ??
+    { index: state.lastIndex + Number(isBehind), intervalMs: 0 };
+  if (progress.index <= state.lastIndex) return state;
+  await waitForArchive(options, progress);
+  return await readArchivedState(options);
+}
+
+/** Returns the IDs of the topics that have these names in the running cluster. */
+async function findLiveIds(
+  client: ProglogClient,
+  names: readonly string[],
+): Promise<Set<number>> {
+  const ids = new Set<number>();
+  for (const log of names) {
+    const live = await findLog({ client, log });
+    if (live !== undefined) ids.add(live.id);
+  }
+  return ids;
+}
+
+/** The commit index of a cluster, and the interval of its uploads. */
+interface Progress {
+  readonly index: number;
+  readonly intervalMs: number;
+}
+
+/**
+ * Waits until the archive has all entries that its cluster has committed. Without them,
+ * the restore would lack the last records of a topic, or select an earlier topic.
+ */
+async function waitForArchive(
+  archive: Pick<RestoreReadOptions, "store" | "clusterId">,
+  { index, intervalMs }: Progress,
+): Promise<void> {
+  const deadlineMs = performance.now() + CATCH_UP_MS_MAX;
+  for (let isFirst = true;; isFirst = false) {
+    const { lastIndex } = Catalog.fromListing(await listBackup(archive));
+    if (lastIndex >= index) return;
+    if (intervalMs > CATCH_UP_MS_MAX || performance.now() > deadlineMs) {
+      throw new ProglogError(
+        "conflict",
+        `Cannot restore yet: the archive ends at entry ${lastIndex}, behind its cluster, so it may lack acknowledged records. Repeat the command when \`proglog backup status\` is up to date, or give those records up with --to-entry ${lastIndex}`,
+      );
+    }
+    if (isFirst) printNotice("waiting for the archive to catch up");
+    await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS));
+  }
+}
+
+/** Resolves to the progress of a cluster, or to undefined if the user may not read it. */
+async function readProgress(
+  client: ProglogClient,
+): Promise<Progress | undefined> {
+  try {
+    const { logs, storage } = await client.status();
+    return {
+      index: Number(logs[0]?.raft?.commitIndex ?? 0),
+      intervalMs: Number(storage?.settings?.backupIntervalMs ?? 0),
+    };
+  } catch (error) {
+    if (isProglogError(error, "permission_denied")) return undefined;
+    throw error;
+  }
+}
+
+async function requireProgress(client: ProglogClient): Promise<Progress> {
+  const progress = await readProgress(client);
+  if (progress !== undefined) return progress;
+  throw new ProglogError(
+    "permission_denied",
+    "Cannot check that the archive is up to date without the permission admin; pass a time before the deletion with --to",
+  );
+}

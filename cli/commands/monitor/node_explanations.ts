@@ -1,0 +1,93 @@
+/** Finds the periods in which a node rejected appends or stalled, in its log events. */
+import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
+import type { TimelineEvent } from "./timeline.ts";
+import type { Explanation } from "./explanation.ts";
+
+/** The duration from which a sync counts as slow. */
+export const SLOW_SYNC_THRESHOLD_MS = 500;
+/** Log messages that report a change in the readiness checks. */
+const READINESS_MESSAGES: ReadonlySet<string> = new Set([
+  LOG_MESSAGES.notReady,
+  LOG_MESSAGES.checksFailing,
+  LOG_MESSAGES.ready,
+]);
+/**
+ * Minimum gap between two stall events for them to count as separate stalls.
+ */
+const STALL_GAP_MS = 60_000;
+
+/**
+ * Returns one explanation for each period in which a node rejected appends. A
+ * node logs the disk problem again whenever another readiness check changes;
+ * those repetitions are ignored.
+ */
+export function explainRejectedAppends(
+  events: readonly TimelineEvent[],
+): Explanation[] {
+  const rejectingNodes = new Set<string>();
+  const startsRejectionPeriod = (event: TimelineEvent) => {
+    if (!READINESS_MESSAGES.has(event.message)) return false;
+    const isNew = isDiskRejection(event) && !rejectingNodes.has(event.node);
+    if (isDiskRejection(event)) rejectingNodes.add(event.node);
+    else rejectingNodes.delete(event.node);
+    return isNew;
+  };
+  return events.filter(startsRejectionPeriod).map((event) => ({
+    timeMs: event.timeMs,
+    incident: `${event.node} rejected appends`,
+    cause: parseDiskProblem(event),
+    evidence: [event],
+  }));
+}
+
+/** Returns one explanation for each stall, based on its first event. */
+export function explainStalls(events: readonly TimelineEvent[]): Explanation[] {
+  const lastStallMs = new Map<string, number>();
+  return events.flatMap((event) => {
+    const { node, message, timeMs } = event;
+    const stall = describeStall(event);
+    if (stall === undefined) return [];
+    const gapMs = timeMs - (lastStallMs.get(node + message) ?? -Infinity);
+    lastStallMs.set(node + message, timeMs);
+    return gapMs < STALL_GAP_MS
+      ? []
+      : [{ timeMs, ...stall, evidence: [event] }];
+  });
+}
+
+function describeStall(
+  { node, message, fields }: TimelineEvent,
+): Pick<Explanation, "incident" | "cause"> | undefined {
+  if (message === LOG_MESSAGES.processStalled) {
+    const incident = `${node} stalled for ${
+      Number(fields["took_ms"]) / 1_000
+    } s`;
+    return {
+      incident,
+      cause: "its process was paused or starved of CPU",
+    };
+  }
+  const tookMs = Number(fields["last_ms"]);
+  return message === LOG_MESSAGES.slowSyncs && tookMs >= SLOW_SYNC_THRESHOLD_MS
+    ? {
+      incident: `writes on ${node} were delayed`,
+      cause: `its disk is too slow: a sync took ${tookMs / 1_000} s`,
+    }
+    : undefined;
+}
+
+/** Reports whether an event says that a node's disk rejects appends. */
+export function isDiskRejection({ message, fields }: TimelineEvent): boolean {
+  return (message === LOG_MESSAGES.notReady ||
+    message === LOG_MESSAGES.checksFailing) &&
+    String(fields["problem"]).includes("disk_writable: ");
+}
+
+/** Returns the description of the disk in an event that `isDiskRejection` accepts. */
+export function parseDiskProblem({ fields }: TimelineEvent): string {
+  const problems = String(fields["problem"]).split("; ");
+  const diskProblem = problems.find((text) =>
+    text.startsWith("disk_writable: ")
+  );
+  return diskProblem?.replace(/^disk_writable: (Cannot append: )?/, "") ?? "";
+}

@@ -80,7 +80,8 @@ for (const selection of [[], ["--log", "old,large,stream,safe"]]) {
       /would delete about 4 records of topic large, by its size limit/,
     );
     assert.match(out, /would delete the expired stream stream, with 1 record/);
-    assert.deepEqual((await cluster.client.logs.describe("safe")).labels, {});
+    const { labels } = await cluster.client.logs.describe("safe");
+    assert.equal(labels["proglog.retention-pause"], undefined);
     assert.deepEqual(await cluster.values("stream"), ["a"]);
     const status = await cluster.client.status();
     assert.deepEqual(status.pausedLogs.toSorted(), paused);

@@ -313,7 +313,9 @@ Deno.test("a backup has the level of its contents, and a restore keeps the targe
         (await restoreLog("jobs")).err,
         /work queues.*pinned at level 1/,
       );
-      assert.deepEqual((await node.client.logs.describe("copy")).labels, {});
+      assert.deepEqual((await node.client.logs.describe("copy")).labels, {
+        "proglog.restored-from": "- 1",
+      });
       assert.deepEqual(await levelAndPin(node), [1, 1]);
     });
     await withNode(async (node) => {

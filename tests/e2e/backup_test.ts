@@ -78,7 +78,7 @@ Deno.test("backup overwrites files and supports pipes, and single logs can be re
       assert.equal(code, 1);
       assert.match(
         stderr,
-        /a topic with this name already exists.*--topic orders=/s,
+        /a topic with this name already exists.*--topic NAME=/s,
       );
       const missing = await run("restore", path, "--log", "nothing");
       assert.match(missing.stderr, /it is not in the backup/);

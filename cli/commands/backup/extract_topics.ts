@@ -2,7 +2,8 @@
  * Takes a backup of some topics from an archive, into a temporary file.
  * `proglog backup restore URL --topic` then restores it like any other backup file.
  */
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { quoteName } from "../../../core/names.ts";
 import {
   type ArchivedState,
   readArchivedRecords,
@@ -71,10 +72,46 @@ export async function extractTopics(
         `Cannot restore topic "${from}": it did not exist at ${time}; omit --to to restore its last state`,
       );
     }
+    if (
+      getTarget(options).kind !== "latest" &&
+      options.client.clusterId === clusterId
+    ) {
+      await checkGroupsStopped(state, options);
+    }
     printNotice(`reading the state at ${time} (entry ${state.lastIndex})`);
     return await writeTemporaryBackup({ store, clusterId, state }, options);
   } finally {
     store.close();
+  }
+}
+
+/**
+ * Throws if a group of a topic that is restored under its own name has members. They may have
+ * a position in another topic that had the name meanwhile, and would start from the beginning.
+ */
+async function checkGroupsStopped(
+  { sections: { consumerGroups, logs, topics } }: ArchivedState,
+  { client, names }: ExtractOptions,
+): Promise<void> {
+  const logIds = names.filter(({ from, to }) => from === to)
+    .flatMap(({ from }) =>
+      topics.findByLog(logs.findId(from)!)?.topic.logIds ?? []
+    );
+  for (const { id, offsets } of consumerGroups.values()) {
+    if (!logIds.some((logId) => offsets.has(logId))) continue;
+    const group = await client.groups.describe(id).catch((error) => {
+      if (
+        !isProglogError(error, "not_found") &&
+        !isProglogError(error, "permission_denied")
+      ) throw error;
+    });
+    if (!group?.memberCount) continue;
+    throw new ProglogError(
+      "conflict",
+      `Cannot restore a chosen state while group ${
+        quoteName(id)
+      } has members: they would keep their own positions instead of the restored ones. Stop its consumers first`,
+    );
   }
 }
 

@@ -199,6 +199,18 @@ function checkNode(
       "Give it the same CA file as the other nodes, and read its log",
     )];
   }
+  if (status === undefined && snapshot.leader === undefined) {
+    // An empty node can report its status only to the users of its policy file.
+    if (isEmptyNode(node)) {
+      return [createWarning(
+        "is running with an empty data directory, and cannot vote until a leader has admitted it",
+        "Start the other nodes with their data",
+      )];
+    }
+    if (snapshot.nodes.some((it) => it.name === name && isEmptyNode(it))) {
+      return [];
+    }
+  }
   if (status === undefined) {
     const stateNote = node.state === "failed" || node.state === "left"
       ? ` (${node.state === "left" ? "left" : "down"} for ${
@@ -232,6 +244,10 @@ function checkNode(
     ));
   }
   return findings;
+}
+
+function isEmptyNode({ role, state }: NodeSnapshot): boolean {
+  return role === "joining" && state === "alive";
 }
 
 /** Returns the clause that offers to remove an unreachable node, or warns against it. */

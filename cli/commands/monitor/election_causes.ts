@@ -59,6 +59,7 @@ export interface LeaderChange {
   readonly timeline: Timeline;
 }
 
+/** Collects the events around a change of leader. */
 export function toLeaderChange(
   terms: Pick<LeaderChange, "previous" | "current">,
   timeline: Timeline,

@@ -464,7 +464,7 @@ function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
       : `${state === "left" ? "left" : "down"} for ${formatDuration(sinceMs)}`;
     return [
       ...identity,
-      "UNREACHABLE",
+      role === "joining" && state === "alive" ? state : "UNREACHABLE",
       "?",
       "?",
       "?",

@@ -31,6 +31,8 @@ export interface AccessAgeOptions {
   readonly readBarrier: (signal?: AbortSignal) => Promise<void>;
   /** Reports whether the cluster may store access that this node has not applied. */
   readonly expectsAccess: () => boolean;
+  /** Reports whether this node is not yet a member of a cluster, and so knows no grants. */
+  readonly isJoining?: () => boolean;
   /** The limit, or Infinity to use the last rules without a confirmation. */
   readonly ageMaxMs: number;
 }
@@ -77,10 +79,12 @@ export class AccessAge {
 
   /**
    * Returns the error to send to a client. A denial by expired rules becomes
-   * `unavailable`, because they may lack the client's grant.
+   * `unavailable`, because they may lack the client's grant. So does one by a node that
+   * has not joined its cluster.
    */
   toClientError(error: ProglogError): ProglogError {
-    if (error.code !== "permission_denied" || !this.isExpired) return error;
+    if (error.code !== "permission_denied") return error;
+    if (!this.isExpired && !this.#options.isJoining?.()) return error;
     return withOutcome(this.#unconfirmedError(), outcomeOf(error));
   }
 
@@ -121,6 +125,9 @@ export class AccessAge {
   }
 
   #describe(): string {
+    if (this.#options.isJoining?.()) {
+      return "this node has not joined its cluster yet";
+    }
     if (this.#options.replica.isSkippingCommands) {
       return "damaged entries on this node may hide changes of access";
     }

@@ -1,5 +1,6 @@
 /** Tests `proglog backup restore URL --topic` on the directory archive of a running cluster. */
 import assert from "node:assert/strict";
+import { GroupClient } from "../../../net/gateway/kafka/support/group_client.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
 import { TransactionalProducer } from "../../../support/transactional_producer.ts";
 import { writeLedgerSample } from "../../../support/ledger_sample.ts";
@@ -268,6 +269,29 @@ Deno.test("restore URL --topic follows the outcome of a transaction that outlive
     await run(cluster, restore);
     assert.deepEqual(await read(cluster, topic), expected);
   }
+});
+
+Deno.test("restore URL --topic --to is refused while a group of the topic has members", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  const url = `file://${cluster.directory}/archive`;
+  Deno.mkdirSync(`${cluster.directory}/archive`);
+  await run(cluster, `backup enable --archive ${url}`);
+  await run(cluster, "backup set --backup-every 1s");
+  await cluster.create("pay", "a");
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const group = new GroupClient(kafka, "billing");
+  assert.equal(await group.commit("pay", 1), 0);
+  await group.join("pay", new Uint8Array(0));
+  await waitForArchive(cluster, url);
+  const restore = `backup restore ${url} --to ${
+    new Date().toISOString()
+  } --topic`;
+  await new Promise((resolve) => setTimeout(resolve, 5));
+  await run(cluster, "topics delete pay --yes");
+  assert.match(await fail(cluster, `${restore} pay`), /"billing" has members/);
+  await run(cluster, `${restore} pay=copy`);
 });
 
 Deno.test("restore URL --topic omits aborted, open and superseded records", async () => {

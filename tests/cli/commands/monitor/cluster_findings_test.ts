@@ -108,3 +108,16 @@ Deno.test("findProblems() does not take an unverified server for a node that has
   assert.match(finding.problem, /^is down according to gossip, but a process/);
   assert.doesNotMatch(finding.remedy, /--host/);
 });
+
+Deno.test("findProblems() reports a node that runs with an empty disk once, and not as unreachable", () => {
+  const nodes = [{ name: "n1", role: "voter" }, {
+    name: "n1",
+    role: "joining",
+    state: "alive",
+  }];
+  const findings = findProblems({ nodes } as never, 0).filter(({ node }) =>
+    node === "n1"
+  );
+  assert.equal(findings.length, 1);
+  assert.match(findings[0].problem, /^is running with an empty data directory/);
+});

@@ -41,8 +41,8 @@ export const SECOND_ITEM_MUTANTS: readonly Mutant[] = [
     "tests/net/service/groups/group_listing_test.ts",
     {
       file: "net/service/groups/group_listing.ts",
-      find: "nextOffset: log.stableOffset, lag",
-      replace: "lag",
+      find: "{ committedOffset, nextOffset, lag:",
+      replace: "{ committedOffset, lag:",
     },
   ),
   mutant("guess_the_append_time_of_a_cold_batch", COMPRESSION_TEST, {

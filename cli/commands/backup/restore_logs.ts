@@ -66,6 +66,8 @@ import { restoreJobEntries, restoreSchedules } from "./restore_ledger.ts";
 import { canPauseRetention } from "./retention_report.ts";
 import { readStoredJobs, type StoredJobs } from "./stored_jobs.ts";
 
+/** The label that names the origin of a restored log. */
+const ORIGIN_LABEL = LOG_SETTINGS.restoredFrom.label;
 /** The record that reserves an offset before the start of a log. A compacted log requires its key. */
 const PLACEHOLDER = { key: new Uint8Array(1), value: new Uint8Array(0) };
 /** Maximum number of such records in one append. */
@@ -149,6 +151,7 @@ export async function checkTargetNames(
 ): Promise<LogSelection[]> {
   const missing: LogSelection[] = [];
   const names = new Set<string>();
+  const filled = await findFilledLogs({ client, contents }, selections);
   for (const selection of selections) {
     const { log, name } = selection;
     if (names.has(name)) {
@@ -161,11 +164,33 @@ export async function checkTargetNames(
     const existing = await findLog({ client, log: name });
     const label = positionLabel(toSourceId(contents, log));
     if (existing === undefined) missing.push(selection);
-    else if (!(label in existing.labels)) {
+    else if (!(label in existing.labels) && !filled.has(name)) {
       throw nameTakenError({ from: log.name, to: name });
     }
   }
   return missing;
+}
+
+/**
+ * Returns the names of the partitions of the topics that an earlier run has marked with
+ * `markFilled`. Some may be open to clients already, so only their labels may change.
+ */
+async function findFilledLogs(
+  { client, contents }: Pick<RestoreContext, "client" | "contents">,
+  selections: readonly LogSelection[],
+): Promise<Set<string>> {
+  const filled = new Set<string>();
+  for (const selection of selections) {
+    const { log, name } = selection;
+    const partitions = addPartitions(contents, [selection]);
+    if (partitions.length === 1) continue;
+    const { labels = {} } = await findLog({ client, log: name }) ?? {};
+    const isFilled = positionLabel(toSourceId(contents, log)) in labels &&
+      ORIGIN_LABEL in labels;
+    if (!isFilled) continue;
+    for (const partition of partitions) filled.add(partition.name);
+  }
+  return filled;
 }
 
 /**
@@ -247,6 +272,17 @@ export function toRestoredLog({ log, name }: LogSelection): BackupLog {
 export async function restoreLogs(
   options: RestoreLogsOptions,
 ): Promise<string[]> {
+  const filled = await findFilledLogs(options, options.selections);
+  const selections = options.selections.filter(({ name }) => !filled.has(name));
+  const endOffsets = await fillLogs({ ...options, selections });
+  await markFilled({ ...options, selections }, endOffsets);
+  return await completeLogs(options, endOffsets);
+}
+
+/** Creates and fills the chosen logs. Resolves to the end offset of each log that has records. */
+async function fillLogs(
+  options: RestoreLogsOptions,
+): Promise<Map<LogId, number>> {
   const { client, disk, path, contents, selections, onRecords } = options;
   // One log of the backup may be restored under several names.
   const targets = new Map<LogId, CopyTarget[]>();
@@ -312,7 +348,7 @@ export async function restoreLogs(
     await restoreQueueLimits(client, { ...selection, sections });
   }
   await restoreLedgers(options);
-  return await completeLogs(options, endOffsets);
+  return endOffsets;
 }
 
 /** Restores job IDs and results, and then the schedules, which start to add jobs. */
@@ -341,6 +377,28 @@ function createExpanders(
         new DeltaExpander(() => streamBases.get(id)),
       ]),
   );
+}
+
+/**
+ * Sets the origin label of the first partition of each topic that has several. They lose
+ * their position labels one by one, and a run that resumes in between recognizes them by
+ * this mark. It needs the permission admin and room for a label.
+ */
+async function markFilled(
+  options: RestoreLogsOptions,
+  endOffsets: ReadonlyMap<LogId, number>,
+): Promise<void> {
+  const { client, contents, selections, status } = options;
+  if (status === undefined) return;
+  for (const selection of selections) {
+    if (addPartitions(contents, [selection]).length === 1) continue;
+    const { log, name } = selection;
+    const { labels } = await client.logs.describe(name);
+    if (Object.keys(labels).length >= LOG_LABELS_MAX) continue;
+    await client.logs.alter(name, {
+      labels: labelOrigin(options, selection, endOffsets.get(log.id) ?? 0),
+    });
+  }
 }
 
 /**
@@ -376,14 +434,14 @@ function labelOrigin(
   { log, name }: LogSelection,
   endOffset: number | undefined,
 ): Record<string, string> {
-  if (status === undefined || endOffset === undefined) return {};
+  if (status === undefined) return {};
+  // An empty log has the label only as the mark of `markFilled`.
+  if (endOffset === undefined) return { [ORIGIN_LABEL]: "" };
   const isSuccessor = status.clusterId === head.clusterId && name === log.name;
   const firstLogId = sections.topics.findByLog(log.id)?.topic.logIds[0] ??
     log.id;
   return {
-    [LOG_SETTINGS.restoredFrom.label]: `${
-      isSuccessor ? firstLogId : "-"
-    } ${endOffset}`,
+    [ORIGIN_LABEL]: `${isSuccessor ? firstLogId : "-"} ${endOffset}`,
   };
 }
 

@@ -59,11 +59,12 @@ export async function restoreQueues(
     const endedJobs = (ended.get(queue) ?? [])
       .filter((job) => isRestorable(job, queue, range));
     const target = { log: name, queue: queue.name };
-    if (!existing.has(queue.name)) {
+    const isNew = !existing.has(queue.name);
+    if (isNew) {
       // Unless it imports progress, a new queue resolves the letters of its log's jobs.
       await client.queues.import({ options, keepsStored: hasCopiedLetters });
-      await resolveOldLetters(client, target, endedJobs);
     }
+    await resolveOldLetters(client, target, { jobs: endedJobs, isNew });
     const { finished, failed } = listProgress(queue, range, endedJobs);
     do {
       await client.queues.import({
@@ -86,12 +87,16 @@ export async function restoreQueues(
 
 /**
  * Resolves the letters that dead jobs already have in the target, because new ones replace
- * them. They were restored too, or have outlived the topic.
+ * them. They were restored too, or have outlived the topic. Unless the queue is new, an
+ * earlier run may have written its letters, so only those of another topic are resolved.
  */
 async function resolveOldLetters(
   client: ProglogClient,
   target: { readonly log: string; readonly queue: string },
-  jobs: readonly EndedJob[],
+  { jobs, isNew }: {
+    readonly jobs: readonly EndedJob[];
+    readonly isNew: boolean;
+  },
 ): Promise<void> {
   const jobsByLetter = new Map(
     jobs.flatMap((job) =>
@@ -101,8 +106,8 @@ async function resolveOldLetters(
   if (jobsByLetter.size === 0) return;
   const offsets: number[] = [];
   for await (const dead of client.queues.jobs({ ...target, state: "dead" })) {
-    const { letter, offset, reason = "" } = dead;
-    if (letter === undefined) continue;
+    const { letter, offset, reason = "", isForeign } = dead;
+    if (letter === undefined || !(isNew || isForeign)) continue;
     const job = jobsByLetter.get(letter);
     if (job?.offset === offset && job.reason === reason) offsets.push(letter);
   }

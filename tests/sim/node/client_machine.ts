@@ -48,14 +48,14 @@ export class ClientMachine {
   }
 
   /** Returns a new client with the certificate of `subject`. */
-  createClient(subject: string): ProglogClient {
+  createClient(subject: string, timeoutMs = TIMEOUT_MS): ProglogClient {
     const seeds = this.#seeds();
     return new ProglogClient({
       ...this.#clock(),
       addresses: seeds,
       dial: (address) => this.dial(this.#redirect(address, seeds), subject),
       random: this.random.fork(),
-      timeoutMs: TIMEOUT_MS,
+      timeoutMs,
     });
   }
 

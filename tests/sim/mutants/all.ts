@@ -59,6 +59,7 @@ import { REPAIR_MUTANTS } from "./repair_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { RESTORE_MUTANTS } from "./restore_mutants.ts";
 import { RESTORED_DATA_MUTANTS } from "./restored_data_mutants.ts";
+import { TOPIC_RESTORE_MUTANTS } from "./topic_restore_mutants.ts";
 import { LAG_MUTANTS } from "./lag_mutants.ts";
 import { ACCESS_CHANGE_MUTANTS } from "./access_changes.ts";
 import { SHARE_MEMBER_MUTANTS } from "./share_member_mutants.ts";
@@ -115,6 +116,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DELETION_MUTANTS,
   ...RESTORE_MUTANTS,
   ...RESTORED_DATA_MUTANTS,
+  ...TOPIC_RESTORE_MUTANTS,
   ...KEY_CONDITION_MUTANTS,
   ...KEY_MUTANTS,
   ...ATOMIC_WRITE_MUTANTS,

@@ -3,6 +3,7 @@
  * was deleted and created again. Such a job would otherwise be both open and dead, and a
  * retry of its letter would run it twice.
  */
+import { isBeingRestored } from "../../core/cluster/logs/retention_pause.ts";
 import { equalBytes } from "../../core/bytes/bytes.ts";
 import type { CursorRef } from "../../core/cluster/cursors/cursor_commands.ts";
 import { findDeadLetterLog } from "../../core/cluster/queues/dead_letter_log.ts";
@@ -38,6 +39,8 @@ export async function beginQueue<T>(
   const end = letters && atomicWrites.getEndOffset(letters.id);
   const result = await begin();
   if (letters === undefined || !end || !queues.get(start)) return result;
+  // The restore has yet to import the progress of the queue, whose dead jobs stay dead.
+  if (isBeingRestored(letters)) return result;
   try {
     // The queue exists now, so the work continues if the caller cancels its request.
     const { signal } = new AbortController();

@@ -100,7 +100,9 @@ async function checkUnambiguous(
     EARLIER_POINTS_MAX,
   ).catch((error) => {
     // The archive may not reach back to the creation.
-    if (!isProglogError(error) || !error.details.kind?.startsWith("restore_")) {
+    if (
+      !isProglogError(error) || !`${error.details.kind}`.startsWith("restore_")
+    ) {
       throw error;
     }
   });

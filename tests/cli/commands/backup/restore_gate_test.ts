@@ -154,3 +154,28 @@ Deno.test("a time before the deletion selects the same records in the restored t
     /--until compares append times, and topic pay was restored/,
   );
 });
+
+Deno.test("a client that opens its queue during a restore does not resolve the dead jobs", async () => {
+  await using source = await TestCluster.start();
+  const original = source.client.queue("mail", { attemptsMax: 1 });
+  await original.add("bad", { id: "a" });
+  const worker = original.work(() => Promise.reject(new Error("rejected")));
+  await assert.rejects(original.waitFor("a"), /rejected/);
+  await worker.close();
+  await run(source, `backup take ${source.directory}/f`);
+
+  const limits = [{ subject: "*", resource: "cursors", max: 3 }];
+  await using cluster = await TestCluster.start({ limits });
+  await cluster.create("blocker");
+  for (const cursor of ["a", "b", "c"]) {
+    await cluster.client.cursors.put({ log: "blocker", cursor, offset: 0 });
+  }
+  const restore = `backup restore ${source.directory}/f --topic mail,mail.dead`;
+  assert.match((await cluster.run(restore.split(" "))).err, /incomplete/);
+  await run(cluster, "topics delete blocker --yes");
+  const queue = cluster.client.queue("mail", { attemptsMax: 1 });
+  await queue.open();
+  await run(cluster, restore);
+  assert.equal((await queue.get("a"))?.state, "dead");
+  assert.equal(await queue.retry("a"), true);
+});

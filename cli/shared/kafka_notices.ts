@@ -62,6 +62,14 @@ export function listKafkaNotices(nodes: readonly NodeReport[]): string[] {
   ];
 }
 
+/** Reports whether clients wait for a missing topic, or for a transaction that stays open. */
+export function hasWaitingClients(nodes: readonly NodeReport[]): boolean {
+  return nodes.some(({ status }) =>
+    Boolean(status?.kafka?.waitCount) ||
+    describeWithholding(status?.oldestTransaction).length > 0
+  );
+}
+
 /**
  * Describes a transaction that stops readers, but is not yet a problem of the cluster:
  * applications such as Flink keep one open between two checkpoints.

@@ -259,5 +259,7 @@ function suggestRemoval(name: string, snapshot: ClusterSnapshot): string {
   }
   // Only a leader can remove a node.
   if (snapshot.leader === undefined) return "";
-  return `, or remove it with \`${formatCommand("cluster remove", [name])}\``;
+  return `, or remove it with \`${
+    formatCommand("cluster remove", [name])
+  }\`. If its machine was reinstalled, invite that again`;
 }

@@ -14,13 +14,16 @@ import {
 import { findListenerAddress } from "../../../core/membership/kafka_tags.ts";
 import type { Member } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { getEnv } from "../../../net/os/process.ts";
-import { listKafkaNotices } from "../../shared/kafka_notices.ts";
+import {
+  hasWaitingClients,
+  listKafkaNotices,
+} from "../../shared/kafka_notices.ts";
 import { listAccessNotices } from "./access_notices.ts";
 import { listClockNotices } from "./clock_notices.ts";
 import { explanationToJson, formatExplanation } from "./explain.ts";
 import { explain, type Explanation } from "./explanations.ts";
 import { findPermissionNotice } from "./permission_notice.ts";
-import { explainDeletions } from "./storage_explanations.ts";
+import { explainDeletions } from "./change_explanations.ts";
 import { readTimeline } from "./timeline.ts";
 import { findProblems } from "./cluster_findings.ts";
 import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
@@ -234,7 +237,9 @@ async function checkCluster(
       incidents: await listIncidents(
         snapshot,
         options,
-        findings.length > 0 || hasKafkaWaits(snapshot) ? "all" : "deletions",
+        findings.length > 0 || hasWaitingClients(snapshot.nodes)
+          ? "all"
+          : "deletions",
       ),
     };
   } catch (error) {
@@ -277,11 +282,6 @@ async function listIncidents(
     if (isProglogError(error, "permission_denied")) return [];
     throw error;
   }
-}
-
-/** Reports whether a Kafka client waits for a missing topic or an open transaction. */
-function hasKafkaWaits({ nodes }: ClusterSnapshot): boolean {
-  return nodes.some(({ status }) => Boolean(status?.kafka?.waitCount));
 }
 
 /** Reports the nodes that lack a Kafka listener of another. Only the leader affects the exit code. */

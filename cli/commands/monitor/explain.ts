@@ -22,6 +22,7 @@ import { readTimeline, type TimelineEvent } from "./timeline.ts";
 import { parseDurationMs } from "../../text/units.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { formatLocalTime } from "../../text/times.ts";
+import { explainSchedules } from "./change_explanations.ts";
 
 /** Creates the `proglog doctor history` command. */
 export function historyCommand(): AnyCommand {
@@ -90,6 +91,7 @@ async function buildReport(
   return {
     explanations: [
       ...explain(timeline).filter(isRecent),
+      ...explainSchedules(timeline.events).filter(isRecent),
       ...explainPossibleLoss(snapshot, Date.now()),
     ].sort((a, b) => a.timeMs - b.timeMs),
     events: timeline.events.filter(isRecent),

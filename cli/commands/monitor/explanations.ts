@@ -6,7 +6,8 @@ import {
   type LeaderTerm,
 } from "./leaderless_periods.ts";
 import { explainOutages } from "./outage_explanations.ts";
-import { explainDeletions, explainStorage } from "./storage_explanations.ts";
+import { explainDeletions } from "./change_explanations.ts";
+import { explainStorage } from "./storage_explanations.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 import type { Explanation } from "./explanation.ts";
 import { explainLeaderChange, toLeaderChange } from "./election_causes.ts";

@@ -58,6 +58,7 @@ import {
   countSpareLeaders,
   rejectsAppends,
 } from "../../shared/node_problems.ts";
+import { hasWaitingClients } from "../../shared/kafka_notices.ts";
 import { formatFaultTolerance } from "../../text/units.ts";
 import { type Line, printLines, wrapLine } from "../../terminal/lines.ts";
 import { findClusterStorage } from "./storage_findings.ts";
@@ -387,6 +388,12 @@ function formatVerdict(
   if (findings.length > 0) {
     const problems = formatCount(findings.length, "problem");
     return { text: `needs attention: ${problems}; ${advice}`, color: "yellow" };
+  }
+  if (hasWaitingClients(nodes)) {
+    return {
+      text: `healthy, but clients wait for a topic or a transaction; ${advice}`,
+      color: "yellow",
+    };
   }
   const hasQueueProblem = queues.flatMap(findQueueProblems)
     .some(({ kind }) => kind !== "deleted_jobs");

@@ -1,4 +1,4 @@
-/** Finds the incidents of packs, retention and the archive, and deleted topics, in the nodes' log events. */
+/** Finds the incidents of packs, retention and the archive in the nodes' log events. */
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import type { TimelineEvent } from "./timeline.ts";
 
@@ -15,28 +15,6 @@ const INCIDENTS: ReadonlyMap<string, string> = new Map([
     "could not delete expired objects from the archive",
   ],
 ]);
-
-/** The calls that delete a topic, as the audit log names them. */
-const DELETIONS: ReadonlySet<unknown> = new Set([
-  "Logs.Delete",
-  "Topics.Delete",
-]);
-
-/** Returns an explanation for each deleted topic, which names the user who deleted it. */
-export function explainDeletions(events: readonly TimelineEvent[]) {
-  return events.filter(({ message, fields }) =>
-    message === LOG_MESSAGES.adminCall && DELETIONS.has(fields["act"]) &&
-    fields["outcome"] === "done"
-  ).map((event) => {
-    const { name, subject, address } = event.fields;
-    return {
-      timeMs: event.timeMs,
-      incident: `topic ${name} was deleted`,
-      cause: `${subject} requested it from ${address}`,
-      evidence: [event],
-    };
-  });
-}
 
 /** Returns an explanation for each storage incident. */
 export function explainStorage(events: readonly TimelineEvent[]) {

@@ -1,6 +1,9 @@
 /** Tests --kafka-defaults in an agent, and the notices of `health` about it. */
 import assert from "node:assert/strict";
-import { listKafkaNotices } from "../../../../cli/shared/kafka_notices.ts";
+import {
+  hasWaitingClients,
+  listKafkaNotices,
+} from "../../../../cli/shared/kafka_notices.ts";
 import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
 import { FETCH } from "../../../../net/protocol/kafka/messages/records.ts";
 import { toRecords } from "../../../net/gateway/kafka/support/transaction_helpers.ts";
@@ -105,4 +108,26 @@ Deno.test("listKafkaNotices() names a transaction that stops readers before it i
     /"import" .* 45 s: it withholds 146 records/,
   );
   assert.deepEqual([list(500), list(600_000)], [[], []]);
+});
+
+Deno.test("doctor history names the author of a schedule", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("mail");
+  await cluster.run("queues schedule mail promo x --every 1h".split(" "));
+  const { out } = await cluster.run(["doctor", "history"]);
+  assert.match(
+    out,
+    /schedule promo of topic mail was set\n +because .* requested it/,
+  );
+});
+
+Deno.test("hasWaitingClients() is true only while a client waits", () => {
+  assert.equal(
+    hasWaitingClients([{ status: { kafka: { waitCount: 1 } } }]),
+    true,
+  );
+  assert.equal(
+    hasWaitingClients([{ status: { kafka: { waitCount: 0 } } }]),
+    false,
+  );
 });

@@ -53,14 +53,28 @@ export async function readDeletedState(
       : undefined);
   if (state === undefined) throw notArchivedError(names);
   for (const name of names) await checkUnambiguous(state, name, options);
+  const deleted = names.filter((name) =>
+    !liveIds.has(state.sections.logs.findId(name)!)
+  );
+  await settleDeleted(client, { state, names: deleted }, options);
+  return state;
+}
+
+/** Gives the open transactions of deleted topics their later outcome. Throws if one has none yet. */
+async function settleDeleted(
+  client: ProglogClient,
+  { state, names }: {
+    readonly state: ArchivedState;
+    readonly names: readonly string[];
+  },
+  options: RestoreReadOptions,
+): Promise<void> {
   const { topics, logs } = state.sections;
-  const logIds = names.map((name) => logs.findId(name)!)
-    .filter((id) => !liveIds.has(id))
-    .flatMap((id) => topics.findByLog(id)?.topic.logIds ?? []);
+  const logIds = names.flatMap((name) =>
+    topics.findByLog(logs.findId(name)!)?.topic.logIds ?? []
+  );
   const [openId] = await settleTransactions(state, new Set(logIds), options);
-  if (openId === undefined || client.clusterId !== options.clusterId) {
-    return state;
-  }
+  if (openId === undefined || client.clusterId !== options.clusterId) return;
   throw new ProglogError(
     "conflict",
     `Cannot restore yet: transaction ${
@@ -139,10 +153,31 @@ function notArchivedError(names: readonly string[]): ProglogError {
 }
 
 /**
+ * Resolves to the state at a time or an entry. If the next entry deletes a named topic, its
+ * transactions are settled as in `readDeletedState`, which an interrupted run may have used.
+ */
+export async function readTargetState(
+  client: ProglogClient,
+  names: readonly string[],
+  options: RestoreReadOptions,
+): Promise<ArchivedState> {
+  const state = await readCompleteState(client, names, options);
+  const { sections: { logs, transactions }, lastIndex, archivedIndex } = state;
+  if (transactions.open.size === 0 || lastIndex >= archivedIndex) return state;
+  const target = { kind: "entry", index: lastIndex + 1 } as const;
+  const next = (await readArchivedState({ ...options, target })).sections.logs;
+  const deleted = names.filter((name) =>
+    logs.findId(name) !== undefined && next.findId(name) === undefined
+  );
+  await settleDeleted(client, { state, names: deleted }, options);
+  return state;
+}
+
+/**
  * Resolves to the state at a time or an entry. If the state at a time is the last one in
  * the archive, the archive may lack earlier entries, so it waits for them.
  */
-export async function readTargetState(
+async function readCompleteState(
   client: ProglogClient,
   names: readonly string[],
   options: RestoreReadOptions,

@@ -266,8 +266,10 @@ Deno.test("restore URL --topic follows the outcome of a transaction that outlive
       /"transfer" .* can still commit/,
     );
     await producer[topic]();
-    await run(cluster, restore);
+    const [, index] = /\(entry (\d+)\)/.exec(await run(cluster, restore));
     assert.deepEqual(await read(cluster, topic), expected);
+    await run(cluster, `${restore}=${topic}-again --to-entry ${index}`);
+    assert.deepEqual(await read(cluster, `${topic}-again`), expected);
   }
 });
 

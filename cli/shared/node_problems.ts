@@ -143,7 +143,15 @@ export function* checkNodeStatus(
 
 /** Formats the partitions that the first of `count` logs hold, and counts the rest. */
 function formatLogNames(logs: readonly string[], count: number): string {
-  const names = logs.map((log) => describePartition(parsePartition(log)));
+  const partitions = logs.map((log) => parsePartition(log));
+  const byTopic = Map.groupBy(partitions, ({ topic }) => topic);
+  // Beside another partition of its topic, partition 0 needs its number.
+  const names = partitions.map((partition) =>
+    describePartition({
+      ...partition,
+      partitionCount: byTopic.get(partition.topic)!.length,
+    })
+  );
   return formatNames(names, count);
 }
 

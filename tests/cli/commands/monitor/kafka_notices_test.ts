@@ -94,8 +94,8 @@ Deno.test("listKafkaNotices() names a transaction that stops readers before it i
       ageMs,
       records: 1,
       withheldRecords: 146,
-      logs: ["orders"],
-      logCount: 1,
+      logs: ["orders", "orders/1"],
+      logCount: 2,
       groups: [],
       groupCount: 0,
     };
@@ -105,7 +105,7 @@ Deno.test("listKafkaNotices() names a transaction that stops readers before it i
   };
   assert.match(
     list(45_000).join(),
-    /"import" .* 45 s: it withholds 146 records/,
+    /"import" .* 45 s: it withholds 146 records .* partition 0 of topic orders, partition 1 /,
   );
   assert.deepEqual([list(500), list(600_000)], [[], []]);
 });

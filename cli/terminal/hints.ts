@@ -15,7 +15,7 @@ import {
 import { ARCHIVE_REMEDIES } from "./archive_remedies.ts";
 
 const MISSING_TOPIC_HINT =
-  "List the topics with `proglog topics`, or create it with `proglog topics create NAME`";
+  "List the topics with `proglog topics`, or create it with `proglog topics create NAME`, unless it was deleted by mistake and needs `proglog backup restore`";
 const MISSING_CONFIG_HINT =
   "Correct --config-file. A new or reinstalled machine gets the file from an invitation: run `proglog invite node HOST` on the machine that has ca-key.pem";
 const MISSING_ACL_HINT =

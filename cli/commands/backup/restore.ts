@@ -16,7 +16,7 @@ import {
 } from "../../../core/cluster/logs/retention_pause.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { isLogName } from "../../../core/names.ts";
+import { isLogName, quoteName } from "../../../core/names.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import {
   checkFeature,
@@ -581,10 +581,18 @@ async function runSelection(
       ],
     );
   }
+  const unlisted = new Set<string>();
+  const onUnlistedGroup = (id: string): void => void unlisted.add(id);
   const paused = isDryRun ? undefined : await withProgress(
     countRecords(selections.map(({ log }) => log)),
-    (onRecords) => restoreLogs({ ...options, onRecords }),
+    (onRecords) => restoreLogs({ ...options, onRecords, onUnlistedGroup }),
   );
+  if (unlisted.size > 0) {
+    const names = formatNames([...unlisted].map(quoteName), unlisted.size);
+    printNotice(
+      `these groups resume at their positions, but their listings omit those until the next commit: ${names}. Storing a group's offsets needs a grant on the group`,
+    );
+  }
   const pausable = new Set(
     selections.filter((selection) =>
       PAUSE_LABEL in createLabels(options, selection)

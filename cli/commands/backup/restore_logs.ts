@@ -114,6 +114,8 @@ export interface RestoreLogsOptions extends SelectionContext {
   /** The ledgers to restore, by the ID of their owner in the backup. */
   readonly ledgers: ReadonlyMap<LogId, LedgerSummary>;
   readonly onRecords: (count: number) => void;
+  /** Called for a group whose position is restored as a plain cursor. */
+  readonly onUnlistedGroup?: (id: string) => void;
 }
 
 type RestoreContext = Pick<
@@ -328,6 +330,7 @@ async function fillLogs(
     };
     await restoreReaders(client, {
       ...selection,
+      onUnlistedGroup: options.onUnlistedGroup,
       sections: contents.sections,
       range,
     });

@@ -22,6 +22,8 @@ export interface ReaderRestore {
   readonly range: OffsetRange;
   /** Whether the queues are restored as plain cursors. */
   readonly omitsQueues?: boolean;
+  /** Called for a group whose position is restored as a plain cursor. */
+  readonly onUnlistedGroup?: ((id: string) => void) | undefined;
 }
 
 /** Gives each reader of a log its position in the copy. */
@@ -41,6 +43,8 @@ export async function restoreReaders(
       range.fromOffset,
     );
     if (await importOffset(client, restore, { ...cursor, offset })) continue;
+    const group = sections.consumerGroups.findByCursorName(cursor.name);
+    if (group?.offsets.has(log.id)) restore.onUnlistedGroup?.(group.id);
     const { holdBytesMax } = cursor;
     await client.cursors.put({
       log: name,

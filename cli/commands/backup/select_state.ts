@@ -40,6 +40,31 @@ export async function readDeletedState(
   const liveIds = await findLiveIds(client, names);
   if (client.clusterId !== options.clusterId) liveIds.clear();
   else await waitForArchive(options, await requireProgress(client));
+  const state = await findState(names, liveIds, options);
+  for (const name of names.length > 1 ? names : []) {
+    checkSameProgress(name, state, await findState([name], liveIds, options));
+  }
+  for (const name of names) await checkUnambiguous(state, name, options);
+  const deleted = names.filter((name) =>
+    !liveIds.has(state.sections.logs.findId(name)!)
+  );
+  await settleDeleted(client, { state, names: deleted }, options);
+  if (deleted.length + liveIds.size > names.length) {
+    printNotice(
+      `restoring the topic that was deleted at ${
+        formatIsoTime(state.timeMs)
+      }, not the current one of that name, which --to 0s selects`,
+    );
+  }
+  return state;
+}
+
+/** Resolves to the last state with deleted topics of all these names, or else with any. */
+async function findState(
+  names: readonly string[],
+  liveIds: ReadonlySet<number>,
+  options: RestoreReadOptions,
+): Promise<ArchivedState> {
   const hasAllExcept =
     (excluded: ReadonlySet<number>) => ({ logs }: Sections): boolean =>
       names.every((name) => {
@@ -52,12 +77,38 @@ export async function readDeletedState(
       ? await findLastState(hasAllExcept(new Set()), options)
       : undefined);
   if (state === undefined) throw notArchivedError(names);
-  for (const name of names) await checkUnambiguous(state, name, options);
-  const deleted = names.filter((name) =>
-    !liveIds.has(state.sections.logs.findId(name)!)
-  );
-  await settleDeleted(client, { state, names: deleted }, options);
   return state;
+}
+
+/**
+ * Throws if a topic has changed between the last state with all named topics, from which
+ * they would be restored together, and its own last state.
+ */
+function checkSameProgress(
+  name: string,
+  common: ArchivedState,
+  own: ArchivedState,
+): void {
+  if (summarizeProgress(common, name) === summarizeProgress(own, name)) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot restore these topics together: ${
+      quoteName(name)
+    } has changed after another one was deleted, and would lose those changes. Restore them one at a time`,
+  );
+}
+
+/** Returns a text that changes with the records, the job data and the readers of a topic. */
+function summarizeProgress({ sections }: ArchivedState, name: string): string {
+  const { logs, topics, cursors } = sections;
+  const { logIds } = topics.findByLog(logs.findId(name)!)!.topic;
+  const ends = logIds.flatMap((id) => [id, ...logs.listHidden(id)])
+    .map((id) => [id, logs.nextOffset(id)]);
+  const positions = [...cursors.values()].filter(({ logId }) =>
+    logIds.includes(logId)
+  )
+    .map(({ logId, name, offset }) => [logId, name, offset]);
+  return JSON.stringify([ends, positions]);
 }
 
 /** Gives the open transactions of deleted topics their later outcome. Throws if one has none yet. */

@@ -179,8 +179,9 @@ function findCause(change: LeaderChange): CauseWithEvidence {
  * shutdown.
  */
 function detectDeliberateChange(
-  { previous, current, nearbyEvents }: LeaderChange,
+  change: LeaderChange,
 ): CauseWithEvidence | undefined {
+  const { previous, current, nearbyEvents } = change;
   const oldLeader = previous.leader;
   // A call that failed, or after which the same node led, has moved nothing.
   const adminEvents = nearbyEvents.filter(({ message, fields }) =>
@@ -228,7 +229,14 @@ function detectDeliberateChange(
   const delayMs = leaveEvent.timeMs - current.timeMs;
   const evidence = [leaveEvent];
   if (delayMs <= LEAVE_DELAY_MS_MAX) {
-    return { cause: `${oldLeader} was shut down gracefully`, evidence };
+    // The old leader's log, which is lost, would tell whether an operator had asked for it.
+    const handover = delayMs > 0 && findHandoverRequest(change)
+      ? " handed over leadership, and then"
+      : "";
+    return {
+      cause: `${oldLeader}${handover} was shut down gracefully`,
+      evidence,
+    };
   }
   const cause = `${oldLeader} was shut down ${
     formatDuration(delayMs)

@@ -296,6 +296,31 @@ Deno.test("restore URL --topic --to is refused while a group of the topic has me
   await run(cluster, `${restore} pay=copy`);
 });
 
+Deno.test("restore URL --topic restores several topics together only if none loses records", async () => {
+  await using cluster = await TestCluster.start();
+  const url = `file://${cluster.directory}/archive`;
+  Deno.mkdirSync(`${cluster.directory}/archive`);
+  await run(cluster, `backup enable --archive ${url}`);
+  await run(cluster, "backup set --backup-every 1s");
+  await waitForArchive(cluster, url);
+  for (const name of ["first", "idle", "busy"]) await cluster.create(name, "a");
+  await run(cluster, "topics delete first --yes");
+  await cluster.client.produce(["b"], { log: "busy" });
+  await run(cluster, "topics delete idle busy --yes");
+  const restore = `backup restore ${url} --topic`;
+  assert.match(
+    await fail(cluster, `${restore} first,busy`),
+    /"busy" has changed .* one at a time/,
+  );
+  await run(cluster, `${restore} first,idle`);
+  await run(cluster, `${restore} busy`);
+  assert.deepEqual(await read(cluster, "busy"), ["0 a", "1 b"]);
+  assert.match(
+    await run(cluster, `${restore} busy=copy`),
+    /not the current one of that name/,
+  );
+});
+
 Deno.test("restore URL --topic omits aborted, open and superseded records", async () => {
   await using cluster = await TestCluster.start({
     kafkaAddress: KAFKA_LOOPBACK,

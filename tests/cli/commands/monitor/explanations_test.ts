@@ -531,6 +531,11 @@ Deno.test("explain() gives a handover only a cause for which it has evidence", (
   ];
   assert.doesNotMatch(findCause([...HANDOVER, ...laterShutdown]), /shut down/);
   assert.match(findCause([...HANDOVER, laterShutdown[1]]), /may be unrelated/);
+  const promptShutdown: Line = [100.4, "b", "member leave", { member: "a" }];
+  assert.match(
+    findCause([...HANDOVER, promptShutdown]),
+    /^a handed over leadership, and then was shut down/,
+  );
 });
 
 Deno.test("explain() does not infer a crash from an inexact start time", () => {

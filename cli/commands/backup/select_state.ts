@@ -138,7 +138,7 @@ async function settleDeleted(
 
 /**
  * Throws if another topic of the same name was deleted shortly before, unless the later one
- * was restored from it. The later one is often a replacement that a client has created.
+ * has all its records. The later one may be a replacement, or the restore of an old state.
  */
 async function checkUnambiguous(
   state: ArchivedState,
@@ -148,7 +148,7 @@ async function checkUnambiguous(
   const { id, labels, createdMs } = state.sections.logs.get(
     state.sections.logs.findId(name)!,
   )!;
-  if (!createdMs || labels.has(LOG_SETTINGS.restoredFrom.label)) return;
+  if (!createdMs) return;
   const hasOther = ({ logs }: Sections): boolean => {
     const other = logs.findId(name);
     return other !== undefined && other !== id &&
@@ -162,7 +162,8 @@ async function checkUnambiguous(
   const earlier = await findLastState(
     hasOther,
     { ...options, target },
-    EARLIER_POINTS_MAX,
+    // The original of a restored topic may have been deleted long before.
+    labels.has(LOG_SETTINGS.restoredFrom.label) ? Infinity : EARLIER_POINTS_MAX,
   ).catch((error) => {
     // The archive may not reach back to the creation.
     if (
@@ -171,13 +172,34 @@ async function checkUnambiguous(
       throw error;
     }
   });
-  if (earlier === undefined) return;
+  if (earlier === undefined || isFullyRestored(name, { earlier, state })) {
+    return;
+  }
   const choices = [earlier, state].map((it) => describeChoice(it, name));
   throw new ProglogError(
     "invalid_argument",
     `Cannot restore ${quoteName(name)}: two topics have had this name. Pass ${
       choices.join(", or ")
     }`,
+  );
+}
+
+/** Reports whether the topic in `state` was restored from all records of the one in `earlier`. */
+function isFullyRestored(
+  name: string,
+  { earlier, state }: Record<"earlier" | "state", ArchivedState>,
+): boolean {
+  const listLogs = ({ sections: { logs, topics } }: ArchivedState) =>
+    topics.findByLog(logs.findId(name)!)!.topic.logIds.map((id) =>
+      logs.get(id)!
+    );
+  const [originals, copies] = [listLogs(earlier), listLogs(state)];
+  const origins = copies.map(({ labels }) =>
+    labels.get(LOG_SETTINGS.restoredFrom.label)
+  );
+  return originals.every(({ startOffset, nextOffset }, partition) =>
+    startOffset === nextOffset ||
+    origins[partition] === `${originals[0]!.id} ${nextOffset}`
   );
 }
 

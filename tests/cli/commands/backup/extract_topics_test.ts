@@ -321,6 +321,23 @@ Deno.test("restore URL --topic restores several topics together only if none los
   );
 });
 
+Deno.test("restore URL --topic does not take a stale restore for the deleted topic", async () => {
+  await using cluster = await TestCluster.start();
+  const url = `file://${cluster.directory}/archive`;
+  Deno.mkdirSync(`${cluster.directory}/archive`);
+  await run(cluster, `backup enable --archive ${url}`);
+  await run(cluster, "backup set --backup-every 1s");
+  await waitForArchive(cluster, url);
+  await cluster.create("pay", "old");
+  await run(cluster, `backup take ${cluster.directory}/f`);
+  await cluster.client.produce(["new"], { log: "pay" });
+  await run(cluster, "topics delete pay --yes");
+  await run(cluster, `backup restore ${cluster.directory}/f --topic pay`);
+  await run(cluster, "topics delete pay --yes");
+  const err = await fail(cluster, `backup restore ${url} --topic pay`);
+  assert.match(err, /with 2 records .*, or .* with 1 record/);
+});
+
 Deno.test("restore URL --topic omits aborted, open and superseded records", async () => {
   await using cluster = await TestCluster.start({
     kafkaAddress: KAFKA_LOOPBACK,

@@ -46,7 +46,7 @@ const PAGES: Readonly<Record<string, string>> = {
   "queues/orders/1:kafka/packers:dead": '{"order":5}',
   "access": "Explain a decision",
   "internals": "Shared table",
-  "history": "changed the schedule digest of topic mail",
+  "history": "schedule digest of topic mail was set",
 };
 
 const STEPS: readonly [string, (session: ConsoleSession) => Promise<void>][] = [

@@ -196,7 +196,7 @@ async function writeTemporaryBackup(
       printNotice(
         `the restore omits ${
           formatRecordCount(openCount)
-        } of open transactions`,
+        } of transactions that had not committed`,
       );
     }
   } finally {

@@ -126,11 +126,15 @@ async function settleDeleted(
   );
   const [openId] = await settleTransactions(state, new Set(logIds), options);
   if (openId === undefined || client.clusterId !== options.clusterId) return;
+  // The cluster has forgotten these records, so the preview of an abort omits them.
+  const { ranges } = state.sections.transactions.get(openId)!;
+  const count = logIds.flatMap((id) => ranges.get(id) ?? [])
+    .reduce((sum, { from, end }) => sum + end - from, 0);
   throw new ProglogError(
     "conflict",
-    `Cannot restore yet: transaction ${
-      quoteName(openId)
-    } used the deleted topic, and can still commit. Repeat the command when it has ended, or abort it with \`${
+    `Cannot restore yet: transaction ${quoteName(openId)} has ${
+      formatRecordCount(count)
+    } in the deleted topic, and can still commit. Repeat the command when it has ended, or give those records up with \`${
       formatCommand("cluster transactions abort", [openId])
     }\``,
   );
@@ -221,7 +225,9 @@ function notArchivedError(names: readonly string[]): ProglogError {
     "not_found",
     `Cannot restore ${
       names.map(quoteName).join(" and ")
-    }: no state that the archive keeps has ${subject}; \`proglog backup status\` shows how far back it reaches`,
+    }: no state that the archive keeps has ${subject}; \`proglog backup status\` shows how far back it reaches${
+      names.length > 1 ? ". Restore them one at a time" : ""
+    }`,
   );
 }
 

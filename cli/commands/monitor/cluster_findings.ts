@@ -261,5 +261,5 @@ function suggestRemoval(name: string, snapshot: ClusterSnapshot): string {
   if (snapshot.leader === undefined) return "";
   return `, or remove it with \`${
     formatCommand("cluster remove", [name])
-  }\`. If its machine was reinstalled, invite that again`;
+  }\`. A reinstalled machine needs a new invitation`;
 }

@@ -263,7 +263,7 @@ Deno.test("restore URL --topic follows the outcome of a transaction that outlive
     const restore = `backup restore ${url} --topic ${topic}`;
     assert.match(
       await fail(cluster, restore),
-      /"transfer" .* can still commit/,
+      /"transfer" has 1 record .* can still commit/,
     );
     await producer[topic]();
     const [, index] = /\(entry (\d+)\)/.exec(await run(cluster, restore));

@@ -5,6 +5,7 @@
 import { Catalog, listBackup } from "../../../core/archive/catalog.ts";
 import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts";
 import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -41,15 +42,19 @@ export async function readDeletedState(
   if (client.clusterId !== options.clusterId) liveIds.clear();
   else await waitForArchive(options, await requireProgress(client));
   const state = await findState(names, liveIds, options);
-  for (const name of names.length > 1 ? names : []) {
-    checkSameProgress(name, state, await findState([name], liveIds, options));
+  if (names.length > 1) {
+    for (const name of names) {
+      checkSameProgress(name, state, await findState([name], liveIds, options));
+    }
   }
   for (const name of names) await checkUnambiguous(state, name, options);
   const deleted = names.filter((name) =>
     !liveIds.has(state.sections.logs.findId(name)!)
   );
   await settleDeleted(client, { state, names: deleted }, options);
-  if (deleted.length + liveIds.size > names.length) {
+  // A name counts on both sides if its topic was deleted and then created again.
+  const isNameReused = deleted.length + liveIds.size > names.length;
+  if (isNameReused) {
     printNotice(
       `restoring the topic that was deleted at ${
         formatIsoTime(state.timeMs)
@@ -99,9 +104,9 @@ function checkSameProgress(
 }
 
 /** Returns a text that changes with the records, the job data and the readers of a topic. */
-function summarizeProgress({ sections }: ArchivedState, name: string): string {
-  const { logs, topics, cursors } = sections;
-  const { logIds } = topics.findByLog(logs.findId(name)!)!.topic;
+function summarizeProgress(state: ArchivedState, name: string): string {
+  const { logs, cursors } = state.sections;
+  const logIds = listPartitions(state, name).map(({ id }) => id);
   const ends = logIds.flatMap((id) => [id, ...logs.listHidden(id)])
     .map((id) => [id, logs.nextOffset(id)]);
   const positions = [...cursors.values()].filter(({ logId }) =>
@@ -193,11 +198,8 @@ function isFullyRestored(
   name: string,
   { earlier, state }: Record<"earlier" | "state", ArchivedState>,
 ): boolean {
-  const listLogs = ({ sections: { logs, topics } }: ArchivedState) =>
-    topics.findByLog(logs.findId(name)!)!.topic.logIds.map((id) =>
-      logs.get(id)!
-    );
-  const [originals, copies] = [listLogs(earlier), listLogs(state)];
+  const originals = listPartitions(earlier, name);
+  const copies = listPartitions(state, name);
   const origins = copies.map(({ labels }) =>
     labels.get(LOG_SETTINGS.restoredFrom.label)
   );
@@ -207,12 +209,20 @@ function isFullyRestored(
   );
 }
 
-function describeChoice(
-  { sections: { logs, topics }, lastIndex, timeMs }: ArchivedState,
+/** Returns the logs of a topic that a state has, in the order of its partitions. */
+function listPartitions(
+  { sections: { logs, topics } }: ArchivedState,
   name: string,
-): string {
-  const count = topics.findByLog(logs.findId(name)!)!.topic.logIds
-    .map((id) => logs.get(id)!)
+): LogState[] {
+  return topics.findByLog(logs.findId(name)!)!.topic.logIds.map((id) =>
+    logs.get(id)!
+  );
+}
+
+/** Describes the option that selects a state, and the topic in that state. */
+function describeChoice(state: ArchivedState, name: string): string {
+  const { lastIndex, timeMs } = state;
+  const count = listPartitions(state, name)
     .reduce((sum, log) => sum + log.nextOffset - log.startOffset, 0);
   return `--to-entry ${lastIndex} for the one with ${
     formatRecordCount(count)

@@ -54,7 +54,7 @@ export interface LeaderChange {
   readonly loss: TimelineEvent | undefined;
   /** The events from shortly before the loss until shortly after the election. */
   readonly surroundingEvents: readonly TimelineEvent[];
-  /** Those of the surrounding events that can be evidence of the cause. */
+  /** The events around the election that can be evidence of its cause. */
   readonly nearbyEvents: readonly TimelineEvent[];
   readonly timeline: Timeline;
 }

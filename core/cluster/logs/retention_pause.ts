@@ -57,9 +57,14 @@ export function isBeingRestored(
 ): boolean {
   return labels.get(PAUSE_LABEL) === UNCHECKED &&
     !labels.has(KAFKA_COPY_LABEL) &&
-    labels.keys().some((key) =>
-      key.startsWith(LOG_SETTINGS.copyPositions.label)
-    );
+    hasPositionLabel(labels);
+}
+
+/** Reports whether a log has the label in which a copy or a restore stores its position. */
+export function hasPositionLabel(labels: ReadonlyMap<string, string>): boolean {
+  return labels.keys().some((key) =>
+    key.startsWith(LOG_SETTINGS.copyPositions.label)
+  );
 }
 
 /** Reports whether a log with these labels is compacted only when its cursors have caught up. */

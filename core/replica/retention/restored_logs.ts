@@ -13,11 +13,11 @@ import {
   CONFIRMED,
   createPauseCommand,
   getClusterPause,
+  hasPositionLabel,
   PAUSE_LABEL,
   UNCHECKED,
 } from "../../cluster/logs/retention_pause.ts";
 import type { Sections } from "../../cluster/sections.ts";
-import { LOG_SETTINGS } from "../../cluster/logs/setting_table.ts";
 import { whenWarm } from "../../cold_read.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
@@ -155,7 +155,5 @@ export class RestoredLogs {
 /** Reports whether a log is unchecked, and its restore has removed its position label. */
 function isReadyForCheck({ labels }: LogState): boolean {
   return labels.get(PAUSE_LABEL) === UNCHECKED &&
-    !labels.keys().some((key) =>
-      key.startsWith(LOG_SETTINGS.copyPositions.label)
-    );
+    !hasPositionLabel(labels);
 }

@@ -37,6 +37,15 @@ function readTree(path: string): Map<string, Uint8Array> {
   );
 }
 
+/** Enables a directory archive that is updated every second, and returns its URL. */
+async function enableArchive(cluster: TestCluster): Promise<string> {
+  const url = `file://${cluster.directory}/archive`;
+  Deno.mkdirSync(`${cluster.directory}/archive`);
+  await run(cluster, `backup enable --archive ${url}`);
+  await run(cluster, "backup set --backup-every 1s");
+  return url;
+}
+
 /** Waits until the archive has everything that the cluster has committed. */
 async function waitForArchive(cluster: TestCluster, url: string) {
   const { index } = await cluster.client.backups.readState();
@@ -215,10 +224,7 @@ Deno.test("restore URL --topic waits for a deletion, and finds it behind later r
 
 Deno.test("restore URL --topic selects the topic of a name that was deleted last", async () => {
   await using cluster = await TestCluster.start();
-  const url = `file://${cluster.directory}/archive`;
-  Deno.mkdirSync(`${cluster.directory}/archive`);
-  await run(cluster, `backup enable --archive ${url}`);
-  await run(cluster, "backup set --backup-every 1s");
+  const url = await enableArchive(cluster);
   await waitForArchive(cluster, url);
   const restore = `backup restore ${url} --topic`;
   await cluster.create("pay", "old");
@@ -249,10 +255,7 @@ Deno.test("restore URL --topic follows the outcome of a transaction that outlive
   await using cluster = await TestCluster.start({
     kafkaAddress: KAFKA_LOOPBACK,
   });
-  const url = `file://${cluster.directory}/archive`;
-  Deno.mkdirSync(`${cluster.directory}/archive`);
-  await run(cluster, `backup enable --archive ${url}`);
-  await run(cluster, "backup set --backup-every 1s");
+  const url = await enableArchive(cluster);
   await waitForArchive(cluster, url);
   await using kafka = await KafkaClient.connect(cluster.kafkaPort);
   const producer = await TransactionalProducer.start(kafka, "transfer");
@@ -277,10 +280,7 @@ Deno.test("restore URL --topic --to is refused while a group of the topic has me
   await using cluster = await TestCluster.start({
     kafkaAddress: KAFKA_LOOPBACK,
   });
-  const url = `file://${cluster.directory}/archive`;
-  Deno.mkdirSync(`${cluster.directory}/archive`);
-  await run(cluster, `backup enable --archive ${url}`);
-  await run(cluster, "backup set --backup-every 1s");
+  const url = await enableArchive(cluster);
   await cluster.create("pay", "a");
   await using kafka = await KafkaClient.connect(cluster.kafkaPort);
   const group = new GroupClient(kafka, "billing");
@@ -298,10 +298,7 @@ Deno.test("restore URL --topic --to is refused while a group of the topic has me
 
 Deno.test("restore URL --topic restores several topics together only if none loses records", async () => {
   await using cluster = await TestCluster.start();
-  const url = `file://${cluster.directory}/archive`;
-  Deno.mkdirSync(`${cluster.directory}/archive`);
-  await run(cluster, `backup enable --archive ${url}`);
-  await run(cluster, "backup set --backup-every 1s");
+  const url = await enableArchive(cluster);
   await waitForArchive(cluster, url);
   for (const name of ["first", "idle", "busy"]) await cluster.create(name, "a");
   await run(cluster, "topics delete first --yes");
@@ -323,10 +320,7 @@ Deno.test("restore URL --topic restores several topics together only if none los
 
 Deno.test("restore URL --topic does not take a stale restore for the deleted topic", async () => {
   await using cluster = await TestCluster.start();
-  const url = `file://${cluster.directory}/archive`;
-  Deno.mkdirSync(`${cluster.directory}/archive`);
-  await run(cluster, `backup enable --archive ${url}`);
-  await run(cluster, "backup set --backup-every 1s");
+  const url = await enableArchive(cluster);
   await waitForArchive(cluster, url);
   await cluster.create("pay", "old");
   await run(cluster, `backup take ${cluster.directory}/f`);
@@ -343,10 +337,7 @@ Deno.test("restore URL --topic omits aborted, open and superseded records", asyn
     kafkaAddress: KAFKA_LOOPBACK,
   });
   const { client } = cluster;
-  const url = `file://${cluster.directory}/archive`;
-  Deno.mkdirSync(`${cluster.directory}/archive`);
-  await run(cluster, `backup enable --archive ${url}`);
-  await run(cluster, "backup set --backup-every 1s");
+  const url = await enableArchive(cluster);
   for (const log of ["ended", "mixed"]) await cluster.create(log);
   await run(cluster, "topics create keyed --compact");
   for (const [key, value] of [["k", "old"], ["k", "new"], ["l", "only"]]) {

@@ -25,7 +25,7 @@ export class RestoreModel {
   readonly positions: number[] = [];
   /** The records that were sent after the deletion, and may have been appended. */
   readonly sent = new Set<string>();
-  /** Those that were acknowledged, with their position if the response had it. */
+  /** The acknowledged records, each with its position if the response had one. */
   readonly acknowledged = new Map<
     string,
     { partition: number; offset: number } | undefined

@@ -3,7 +3,7 @@
  * of a restore in memory, and then reads only the packs and entries of the requested
  * logs. It writes nothing, not even a hold, so a sweep can make a read fail.
  */
-import type { ArchiveReader } from "../archive/catalog.ts";
+import { type ArchiveReader, Catalog } from "../archive/catalog.ts";
 import { decodeRestorePoint, decodeTail } from "../archive/objects.ts";
 import { planRestore, type RestorePlan } from "../archive/restore_plan.ts";
 import {
@@ -90,6 +90,34 @@ export async function findLastState(
       return undefined;
     }
   }
+}
+
+/**
+ * Resolves to the entry of the first restore point before `last` that `isWanted` accepts, or
+ * else to that of `last`. It is a binary search, so `isWanted` must accept all later ones.
+ */
+export async function findFirstPoint(
+  isWanted: (sections: Sections) => boolean,
+  last: ArchivedState,
+  options: RestoreReadOptions,
+): Promise<number> {
+  const indexes = (await Catalog.load(options)).getRanges(Infinity)
+    .flatMap(({ points }) => points.map(({ validIndex }) => validIndex))
+    .filter((index) => index < last.lastIndex);
+  let [low, high] = [0, indexes.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const target = { kind: "entry", index: indexes[middle]! } as const;
+    // Only the snapshot matters, and old points may have lost their packs.
+    const { sections } = await readArchivedState({
+      ...options,
+      target,
+      allowMissingPacks: true,
+    });
+    if (isWanted(sections)) high = middle;
+    else low = middle + 1;
+  }
+  return indexes[low] ?? last.lastIndex;
 }
 
 /** Replays the entries up to a target, and calls `onApplied` after each. */

@@ -4,6 +4,7 @@
  */
 import { Catalog, listBackup } from "../../../core/archive/catalog.ts";
 import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts";
+import { SUPPORTED_LEVEL } from "../../../core/cluster/features/feature_levels.ts";
 import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
@@ -11,6 +12,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import {
   type ArchivedState,
+  findFirstPoint,
   findLastState,
   readArchivedState,
 } from "../../../core/node/archived_state.ts";
@@ -27,7 +29,7 @@ import { formatRecordCount } from "../../text/units.ts";
 const CATCH_UP_MS_MAX = 30_000;
 const POLL_INTERVAL_MS = 500;
 /** The number of restore points that are searched for an earlier topic of the same name. */
-const EARLIER_POINTS_MAX = 3;
+const EARLIER_POINTS_MAX = 4;
 
 /**
  * Resolves to the last state with the topics that were deleted under these names, or else
@@ -154,33 +156,17 @@ async function checkUnambiguous(
   name: string,
   options: RestoreReadOptions,
 ): Promise<void> {
-  const { id, labels, createdMs } = state.sections.logs.get(
-    state.sections.logs.findId(name)!,
-  )!;
-  if (!createdMs) return;
-  const hasOther = ({ logs }: Sections): boolean => {
-    const other = logs.findId(name);
-    return other !== undefined && other !== id &&
-      !isBeingRestored(logs.settings(other)!);
-  };
-  const target = {
-    kind: "time",
-    toMs: createdMs,
-    nowMs: options.nowMs,
-  } as const;
-  const earlier = await findLastState(
-    hasOther,
-    { ...options, target },
-    // The original of a restored topic may have been deleted long before.
-    labels.has(LOG_SETTINGS.restoredFrom.label) ? Infinity : EARLIER_POINTS_MAX,
-  ).catch((error) => {
-    // The archive may not reach back to the creation.
-    if (
-      !isProglogError(error) || !`${error.details.kind}`.startsWith("restore_")
-    ) {
-      throw error;
-    }
-  });
+  const earlier = await findEarlierState(state, name, options).catch(
+    (error) => {
+      // A state that the archive can no longer restore is no alternative.
+      if (
+        !isProglogError(error) ||
+        !`${error.details.kind}`.startsWith("restore_")
+      ) {
+        throw error;
+      }
+    },
+  );
   if (earlier === undefined || isFullyRestored(name, { earlier, state })) {
     return;
   }
@@ -190,6 +176,31 @@ async function checkUnambiguous(
     `Cannot restore ${quoteName(name)}: two topics have had this name. Pass ${
       choices.join(", or ")
     }`,
+  );
+}
+
+/**
+ * Resolves to the last state in which another topic had a name, shortly before the topic
+ * in `state` got it. It goes by entries, because a clock may have been wrong.
+ */
+async function findEarlierState(
+  state: ArchivedState,
+  name: string,
+  options: RestoreReadOptions,
+): Promise<ArchivedState | undefined> {
+  const { id, labels } = listPartitions(state, name)[0]!;
+  const hasName = ({ logs }: Sections): boolean => logs.findId(name) === id;
+  const hasOther = ({ logs }: Sections): boolean => {
+    const other = logs.findId(name);
+    return other !== undefined && other !== id &&
+      !isBeingRestored(logs.settings(other)!);
+  };
+  const index = await findFirstPoint(hasName, state, options);
+  return await findLastState(
+    hasOther,
+    { ...options, target: { kind: "entry", index } },
+    // The original of a restored topic may have been deleted long before.
+    labels.has(LOG_SETTINGS.restoredFrom.label) ? Infinity : EARLIER_POINTS_MAX,
   );
 }
 
@@ -335,9 +346,11 @@ async function readProgress(
   client: ProglogClient,
 ): Promise<Progress | undefined> {
   try {
-    const { logs, storage } = await client.status();
+    const { storage } = await client.status();
+    // The status may come from a node that lags, whereas this read is linearizable.
+    const { index } = await client.backups.readState(SUPPORTED_LEVEL);
     return {
-      index: Number(logs[0]?.raft?.commitIndex ?? 0),
+      index,
       intervalMs: Number(storage?.settings?.backupIntervalMs ?? 0),
     };
   } catch (error) {

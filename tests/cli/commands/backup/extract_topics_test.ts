@@ -1,5 +1,6 @@
 /** Tests `proglog backup restore URL --topic` on the directory archive of a running cluster. */
 import assert from "node:assert/strict";
+import { ProglogClient } from "../../../../net/client/mod.ts";
 import { GroupClient } from "../../../net/gateway/kafka/support/group_client.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
 import { TransactionalProducer } from "../../../support/transactional_producer.ts";
@@ -330,6 +331,56 @@ Deno.test("restore URL --topic does not take a stale restore for the deleted top
   await run(cluster, "topics delete pay --yes");
   const err = await fail(cluster, `backup restore ${url} --topic pay`);
   assert.match(err, /with 2 records .*, or .* with 1 record/);
+});
+
+Deno.test("restore URL --topic waits for entries that the responding node lacks", async () => {
+  await using cluster = await TestCluster.start();
+  const url = await enableArchive(cluster);
+  await cluster.create("pay", "a");
+  await waitForArchive(cluster, url);
+  await run(cluster, "backup set --backup-every 1h");
+  const stale = await cluster.client.status();
+  for (const { raft } of stale.logs) if (raft) raft.commitIndex = 1n;
+  await cluster.client.produce(["b"], { log: "pay" });
+  await run(cluster, "topics delete pay --yes");
+  using cleanup = new DisposableStack();
+  const { status } = ProglogClient.prototype;
+  ProglogClient.prototype.status = () => Promise.resolve(stale);
+  cleanup.defer(() => ProglogClient.prototype.status = status);
+  const err = await fail(cluster, `backup restore ${url} --topic pay`);
+  assert.match(err, /archive ends at entry/);
+});
+
+Deno.test("restore URL --topic finds the earlier topic of a name without its creation time", async (t) => {
+  await using cluster = await TestCluster.start();
+  const url = await enableArchive(cluster);
+  await waitForArchive(cluster, url);
+  const choices = /with 2 records .*, or .* with 1 record/;
+
+  await t.step("after a rename", async () => {
+    await cluster.create("draft", "unrelated");
+    await cluster.create("pay", "a", "b");
+    await run(cluster, "topics delete pay --yes");
+    await run(cluster, "topics rename draft pay");
+    await run(cluster, "topics delete pay --yes");
+    const err = await fail(cluster, `backup restore ${url} --topic pay`);
+    assert.match(err, choices);
+  });
+
+  await t.step("after a clock was behind", async () => {
+    await cluster.create("mail", "a", "b");
+    await run(cluster, "topics delete mail --yes");
+    {
+      using cleanup = new DisposableStack();
+      const { now } = Date;
+      Date.now = () => now() - 86_400_000;
+      cleanup.defer(() => Date.now = now);
+      await cluster.create("mail", "unrelated");
+    }
+    await run(cluster, "topics delete mail --yes");
+    const err = await fail(cluster, `backup restore ${url} --topic mail`);
+    assert.match(err, choices);
+  });
 });
 
 Deno.test("restore URL --topic omits aborted, open and superseded records", async () => {

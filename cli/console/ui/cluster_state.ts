@@ -160,7 +160,8 @@ async function fetchHistory(servers: readonly Server[]): Promise<Sample[]> {
         .catch(() => undefined)
     ),
   );
-  return mergeSamples(responses.map((response) => response?.samples ?? []));
+  const perNode = responses.map((response) => response?.samples ?? []);
+  return mergeSamples(perNode, Date.now());
 }
 
 function callNode<Result>({ rpcAddr }: Server, method: string) {

@@ -20,8 +20,9 @@ import type {
  */
 export interface Sample {
   readonly atMs: number;
-  readonly recordsPerS: number;
-  readonly writtenBytesPerS: number;
+  /** The append rate, or undefined without the counters of the leader. */
+  readonly recordsPerS: number | undefined;
+  readonly writtenBytesPerS: number | undefined;
   readonly readBytesPerS: number;
   /** The median commit latency, or undefined if nothing was committed. */
   readonly commitP50Ms: number | undefined;
@@ -67,8 +68,8 @@ export function computeSample(
     EMPTY_BUCKETS;
   return {
     atMs: current.atMs,
-    recordsPerS: sumRates("records"),
-    writtenBytesPerS: (leader?.written ?? 0) / seconds,
+    recordsPerS: leader && sumRates("records"),
+    writtenBytesPerS: leader && leader.written / seconds,
     readBytesPerS: sumRates("read"),
     commitP50Ms: estimateQuantile(commits, 0.5),
     commitP99Ms: estimateQuantile(commits, 0.99),
@@ -83,12 +84,18 @@ export function computeSample(
  */
 const SAMPLE_INTERVAL_MS = 10_000;
 
+/** The furthest that a sample may be in the future. A later one has a wrong time. */
+const CLOCK_SKEW_MAX_MS = 60_000;
+
 /** Merges the samples of all nodes into cluster-wide samples, oldest first. */
 export function mergeSamples(
   perNode: readonly (readonly RateSample[])[],
+  nowMs: number,
 ): Sample[] {
   const byTime = Map.groupBy(
-    perNode.flat(),
+    perNode.flat().filter(({ timeMs }) =>
+      Number(timeMs) <= nowMs + CLOCK_SKEW_MAX_MS
+    ),
     ({ timeMs }) =>
       Math.round(Number(timeMs) / SAMPLE_INTERVAL_MS) * SAMPLE_INTERVAL_MS,
   );
@@ -108,9 +115,14 @@ function mergeConcurrentSamples(
     samples.reduce((a, b) => getValue(b) > getValue(a) ? b : a);
   const leader = findMaxSample(toRateGetter("proposedRecords"));
   const slowest = findMaxSample(({ syncP99Ms }) => syncP99Ms);
+  // A node loses its samples when it restarts. Then only its followers report the writes.
+  const lacksLeader = sumRates("writtenBytes") > 0 &&
+    samples.every(({ proposedRecords, commitP50Ms }) =>
+      Number(proposedRecords) === 0 && commitP50Ms === 0
+    );
   return {
     atMs,
-    recordsPerS: sumRates("proposedRecords"),
+    recordsPerS: lacksLeader ? undefined : sumRates("proposedRecords"),
     writtenBytesPerS: toRateGetter("writtenBytes")(leader),
     readBytesPerS: sumRates("readBytes"),
     commitP50Ms: leader.commitP50Ms || undefined,

@@ -56,7 +56,7 @@ Deno.test("mergeSamples() sums the samples that nodes took at the same time", ()
   } satisfies RateSample);
   const leader = [sample(10_004, 1_000, 2), sample(20_003, 0, 0)];
   const follower = [sample(19_998, 0, 7)];
-  const [first, second, ...more] = mergeSamples([leader, follower]);
+  const [first, second, ...more] = mergeSamples([leader, follower], 20_000);
   assert.deepEqual(more, []);
   assert.deepEqual([first?.atMs, second?.atMs], [10_000, 20_000]);
   assert.deepEqual([first?.recordsPerS, first?.writtenBytesPerS], [
@@ -67,4 +67,26 @@ Deno.test("mergeSamples() sums the samples that nodes took at the same time", ()
   assert.equal(second?.readBytesPerS, 10);
   assert.equal(second?.syncP99Ms, 7);
   assert.equal(second?.commitP99Ms, undefined);
+});
+
+Deno.test("the append rate is unknown without the leader's counters", () => {
+  const before = { atMs: 0, nodes: [node("b", 0, false)] };
+  const live = computeSample(before, { ...before, atMs: 2_000 });
+  assert.equal(live.recordsPerS, undefined);
+  assert.equal(live.writtenBytesPerS, undefined);
+
+  const follower = { intervalMs: 10_000, proposedRecords: "0", commitP50Ms: 0 };
+  const [replicating, idle] = mergeSamples([[
+    { ...follower, timeMs: "10000", writtenBytes: "900" },
+    { ...follower, timeMs: "20000", writtenBytes: "0" },
+  ]], 20_000);
+  assert.equal(replicating.recordsPerS, undefined);
+  assert.equal(idle.recordsPerS, 0);
+});
+
+Deno.test("mergeSamples() omits the samples of a clock that is far ahead", () => {
+  const samples = [{ timeMs: "10000" }, { timeMs: "86400000" }];
+  assert.deepEqual(mergeSamples([samples], 0).map(({ atMs }) => atMs), [
+    10_000,
+  ]);
 });

@@ -263,13 +263,13 @@ export class LagSurvey {
     if (ref.name === UNCOMMITTED) {
       return findUncommittedInput(replica, ref.logId, clock.wallMs());
     }
-    const { cursors, queues, logs, retention } = replica;
+    const { cursors, queues, logs } = replica;
     const cursor = cursors.get(ref);
     const state = logs.get(ref.logId);
     const log = groups.replica?.log(ref.logId);
     if (!cursor || !state || !log) return undefined;
     const queue = queues.get(ref);
-    return { cursor, queue, state, log, retention, nowMs: clock.wallMs() };
+    return { cursor, queue, state, log, replica, nowMs: clock.wallMs() };
   }
 }
 

@@ -342,7 +342,7 @@ export function describeCursor(
     ...openedLog,
     cursor,
     queue,
-    retention: replica.retention,
+    replica,
     nowMs: clock.wallMs(),
   });
   if (isCold(lag)) return lag;

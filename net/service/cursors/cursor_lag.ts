@@ -9,6 +9,7 @@ import {
   effectiveLimits,
 } from "../../../core/cluster/retention/retention.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
+import { isRetentionPaused } from "../../../core/cluster/logs/retention_pause.ts";
 import {
   countOpenJobs,
   type QueueState,
@@ -41,7 +42,7 @@ export interface LagTimes {
   readonly ageMs: number;
   /**
    * The estimated time until retention deletes an unprocessed record. Undefined
-   * if no limit will be reached.
+   * if no limit will be reached, or if retention is paused.
    */
   readonly timeToLossMs: number | undefined;
 }
@@ -56,7 +57,7 @@ export interface LagInput {
   readonly queue: QueueState | undefined;
   readonly state: LogState;
   readonly log: ServedLog;
-  readonly retention: GroupReplica["retention"];
+  readonly replica: Pick<GroupReplica, "logs" | "retention">;
   /** The current time, in milliseconds since the epoch. */
   readonly nowMs: number;
 }
@@ -131,10 +132,11 @@ export function countLostRecords(log: ServedLog, from: number): number {
  * record.
  */
 function estimateTimeToLoss(
-  { queue, state, log, retention, nowMs }: LagInput,
+  { queue, state, log, replica, nowMs }: LagInput,
   unread: { readonly appendTimeMs: number; readonly bytes: number },
 ): number | undefined | Cold {
-  const { ageMaxMs, bytesMax } = effectiveLimits(state, retention);
+  if (isRetentionPaused(replica.logs, state.id)) return undefined;
+  const { ageMaxMs, bytesMax } = effectiveLimits(state, replica.retention);
   const isExemptFromAgeLimit = queue !== undefined &&
     unread.bytes < QUEUE_EXPIRED_BYTES_MAX;
   const untilAgeLimitMs = isExemptFromAgeLimit

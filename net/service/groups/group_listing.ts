@@ -278,7 +278,7 @@ function readPosition(
   groupId: string,
   logId: LogId,
 ): Position | undefined | Cold {
-  const { consumerGroups, cursors, logs, retention } = raftGroup.replica;
+  const { consumerGroups, cursors, logs } = raftGroup.replica;
   const name = consumerGroups.get(groupId)?.cursorName ?? "";
   const queue = raftGroup.coordinator.isShareGroup(groupId)
     ? raftGroup.replica.queues.get({ logId, name })
@@ -296,7 +296,7 @@ function readPosition(
     queue,
     state,
     log,
-    retention,
+    replica: raftGroup.replica,
     nowMs,
   });
   if (isCold(lag)) return lag;

@@ -27,6 +27,5 @@ export function findUncommittedInput(
   if (state === undefined) return undefined;
   const log = replica.logById(logId);
   const cursor = { offset: log.lowestOffset };
-  const { retention } = replica;
-  return { cursor, queue: undefined, state, log, retention, nowMs };
+  return { cursor, queue: undefined, state, log, replica, nowMs };
 }

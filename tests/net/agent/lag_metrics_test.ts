@@ -57,7 +57,10 @@ Deno.test("computeLag() reports a risk for a backlog at the size limit of an idl
       isInLocalPack: () => false,
       offsetAtTime: () => 10,
     },
-    retention: { bytesMax: 1_000, ageMaxMs: Infinity },
+    replica: {
+      logs: { settings: () => undefined },
+      retention: { bytesMax: 1_000, ageMaxMs: Infinity },
+    },
     nowMs: 3_600_000,
   } as never);
   assert.equal(lag.timeToLossMs, 0);

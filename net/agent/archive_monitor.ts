@@ -16,7 +16,10 @@ import type { Part } from "./parts.ts";
 const POLL_INTERVAL_MS = 5 * SECOND_MS;
 /** The time between a successful test and the next one. */
 const TEST_INTERVAL_MS = 5 * MINUTE_MS;
-/** The number of consecutive failures that is reported. One may be transient. */
+/**
+ * The number of consecutive failures that is reported. One may be transient.
+ * After a node has started, `status --wait` allows for this many polls.
+ */
 const FAILURES_BEFORE_REPORT = 2;
 
 /** The dependencies of an `ArchiveMonitor`. */

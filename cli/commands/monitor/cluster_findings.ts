@@ -45,7 +45,6 @@ export function findProblems(
       node: name,
       problem,
       remedy: CLOCK_REMEDY,
-      clock: true,
     })),
     ...checkPossibleLoss(snapshot),
     ...checkPin(snapshot),

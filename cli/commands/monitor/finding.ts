@@ -25,10 +25,6 @@ export interface Finding {
   readonly credential?: string;
   /** The transactional ID, if the problem is an open transaction. */
   readonly transaction?: string;
-  /** Set if the problem is that the node's clock is wrong. */
-  readonly clock?: boolean;
-  /** Set if the problem is that a follower cannot use the archive. */
-  readonly archive?: boolean;
   /** Set if the problem is that the restore of a topic is incomplete. */
   readonly restore?: boolean;
   /** Set if the problem is that a queue assigns no job. */

@@ -22,6 +22,7 @@ import {
 } from "./cluster_findings.ts";
 import {
   type ClusterSnapshot,
+  type NodeSnapshot,
   takeClusterSnapshot,
   toCertificateError,
 } from "../../shared/cluster_snapshot.ts";
@@ -49,6 +50,11 @@ import { watch } from "./watch.ts";
 const POLL_INTERVAL_MS = 250;
 /** The shortest timeout of an attempt of `--wait`, unless --timeout is shorter. */
 const ATTEMPT_TIMEOUT_MIN_MS = 3_000;
+/**
+ * The uptime by which a follower reports that it cannot use the archive. Its
+ * `ArchiveMonitor` needs two failed tests, which are five seconds apart.
+ */
+const ARCHIVE_TEST_UPTIME_MS = 12_000;
 /** Maximum number of queue problems in the text output. */
 const QUEUE_FINDINGS_MAX = 10;
 const DEFAULT_HTTP_ADDRESS = { host: "127.0.0.1", port: 8402 };
@@ -61,8 +67,6 @@ const IGNORED_BY_WAIT: readonly (keyof Finding)[] = [
   "setting",
   "memory",
   "credential",
-  "clock",
-  "archive",
   "queue",
   "restore",
 ];
@@ -102,7 +106,7 @@ export function addCheckOptions(command: Command) {
   return addClientOptions(command)
     .option(
       "--wait",
-      "wait until the cluster is healthy, up to --timeout",
+      "wait up to --timeout until the cluster is healthy, apart from problems that do not affect a restart",
       false,
     )
     .option("--watch", "report every change until Ctrl-C", false)
@@ -194,7 +198,8 @@ async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
     try {
       const options = { ...readClientOptions(command), timeoutMs };
       const health = await checkHealthOrDown(options);
-      if (isReady(health) || isExpired()) return health;
+      const isTesting = health.snapshot?.nodes.some(isTestingArchive);
+      if ((isReady(health) && !isTesting) || isExpired()) return health;
     } catch (error) {
       const hasAddress = optionSource(command, "addr") !== "default";
       const isStarting = !hasAddress && isProglogError(error, "not_found");
@@ -210,14 +215,23 @@ async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
  * Reports whether `--wait` succeeds. It ignores full tables, throttled appends and open
  * transactions, so that one client cannot stop a deployment or a rolling upgrade.
  * It also ignores what waiting does not resolve: a possible loss, low memory, expiring
- * credentials, a wrong clock, a stuck queue and a follower's access to the archive.
- * Access settings differ while a change is rolled out.
+ * credentials, a stuck queue and an incomplete restore. Access settings differ while a
+ * change is rolled out. It must not ignore a problem that a follower would bring to
+ * clients or backups as the leader, because the next restart may elect it.
  */
-function isReady({ status, findings }: Health): boolean {
+export function isReady(
+  { status, findings }: Pick<Health, "status" | "findings">,
+): boolean {
   return status !== "down" &&
     findings.every((finding) =>
       IGNORED_BY_WAIT.some((key) => finding[key] !== undefined)
     );
+}
+
+/** Reports whether a follower has started too recently to have tested the archive. */
+export function isTestingArchive({ role, status }: NodeSnapshot): boolean {
+  return role !== "leader" && status?.storage?.archive !== undefined &&
+    status.uptimeMs < ARCHIVE_TEST_UPTIME_MS;
 }
 
 async function checkHealth(options: ClientOptions): Promise<Health> {

@@ -28,7 +28,6 @@ export function toFindings(
     ...(problem.kind === "throttled" && { throttled: true }),
     ...(problem.kind === "low_memory" && { memory: true }),
     ...(problem.kind === "restoring" && { restore: true }),
-    ...(problem.kind === "archive_access" && { archive: true }),
     ...(problem.transaction !== undefined &&
       { transaction: problem.transaction }),
   }));

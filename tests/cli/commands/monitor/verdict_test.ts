@@ -1,5 +1,9 @@
 /** Tests that wrong clocks and access to the archive change the verdict. */
 import assert from "node:assert/strict";
+import {
+  isReady,
+  isTestingArchive,
+} from "../../../../cli/commands/monitor/health.ts";
 import { findProblems } from "../../../../cli/commands/monitor/cluster_findings.ts";
 import { countSpareLeaders } from "../../../../cli/shared/node_problems.ts";
 import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
@@ -132,4 +136,30 @@ Deno.test("summarizeHealth() warns about a stuck queue", () => {
     kind: "warn",
     text: "stuck",
   });
+});
+
+const WAIT_CASES: [name: string, follower: object, expected: boolean][] = [
+  ["cannot use the archive", FOLLOWER, false],
+  ["has a wrong clock", clock(DAY_MS, DAY_MS), false],
+  ["throttles appends", { storage: { throttleBytesPerSecond: 1n } }, true],
+  ["restores a topic", { restoringLogs: ["t"], restoringLogCount: 1 }, true],
+];
+
+for (const [name, follower, expected] of WAIT_CASES) {
+  Deno.test(`isReady() is ${expected} if a follower ${name}`, () => {
+    const { findings } = judge(clock(0), follower);
+    assert.equal(findings.length, 1);
+    assert.equal(isReady({ status: "care", findings }), expected);
+  });
+}
+
+Deno.test("isTestingArchive() is true only for a follower with an archive that has just started", () => {
+  const storage = { archive: { url: "file:///mnt/a" } };
+  const nodes = [
+    { role: "voter", status: { storage, uptimeMs: 9_000n } },
+    { role: "voter", status: { storage, uptimeMs: 15_000n } },
+    { role: "voter", status: { storage: {}, uptimeMs: 0n } },
+    { role: "leader", status: { storage, uptimeMs: 0n } },
+  ];
+  assert.deepEqual(nodes.map(isTestingArchive), [true, false, false, false]);
 });

@@ -3,7 +3,7 @@
  * the store, has the backup upload again what is missing, and is the source of the
  * status and of every sweep.
  */
-import type { Catalog } from "../../archive/catalog.ts";
+import { type Catalog, isInFuture } from "../../archive/catalog.ts";
 import {
   getObjectName,
   receiptKey,
@@ -48,13 +48,14 @@ export interface InspectorParts extends OwnerTerm {
 /** The newest range of states that can be restored. */
 export interface Restorable {
   readonly lastIndex: number;
-  readonly fromMs: number;
-  readonly toMs: number;
+  /** The times of the range; undefined if a wrong clock has put them in the future. */
+  readonly fromMs?: number;
+  readonly toMs?: number;
 }
 
 /** The outcome of the last inspection. */
 interface Findings {
-  readonly restorable: Restorable | undefined;
+  readonly restorable: Required<Restorable> | undefined;
   /** Whether `restorable` reached the last entry that had been uploaded. */
   readonly isComplete: boolean;
   readonly pointCount: number;
@@ -98,17 +99,26 @@ export class Inspector {
   get restorable(): Restorable | undefined {
     const { restorable, isComplete } = this.#findings;
     const { chain } = this.#parts.backup;
-    const isContinued = restorable !== undefined && chain !== undefined &&
-      isComplete &&
+    if (restorable === undefined) return undefined;
+    const isContinued = chain !== undefined && isComplete &&
       chain.fromIndex <= restorable.lastIndex &&
       chain.lastIndex > restorable.lastIndex;
-    return isContinued
-      ? {
-        ...restorable,
-        lastIndex: chain.lastIndex,
-        toMs: Math.max(restorable.fromMs, chain.toMs),
-      }
-      : restorable;
+    const { lastIndex } = isContinued ? chain : restorable;
+    if (this.#hasFutureTimes) return { lastIndex };
+    const { fromMs } = restorable;
+    const toMs = isContinued && !this.#isInFuture(chain.toMs)
+      ? Math.max(fromMs, chain.toMs)
+      : restorable.toMs;
+    return { lastIndex, fromMs, toMs };
+  }
+
+  /** Whether the last survey ran under a clock that has since been set back. */
+  get #hasFutureTimes(): boolean {
+    return this.#isInFuture(this.#findings.restorable?.toMs ?? 0);
+  }
+
+  #isInFuture(timeMs: number): boolean {
+    return isInFuture(timeMs, this.#parts.options.clock.wallMs());
   }
 
   /** The number of restore points in the archive. */
@@ -148,7 +158,7 @@ export class Inspector {
       INTERVAL_CHECKS * term.checkIntervalMs,
       INTERVAL_DURATIONS * durationMs,
     );
-    return isOutdated || sweeper.isDue ||
+    return isOutdated || this.#hasFutureTimes || sweeper.isDue ||
       idleMs >= Math.min(intervalMs, sweeper.intervalMs);
   }
 

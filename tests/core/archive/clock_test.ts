@@ -119,3 +119,22 @@ async function restoreCandidates(cluster: ArchiveWorld, options: object) {
   }
   return counts;
 }
+
+Deno.test("archiveStatus has no restorable time in the future after the clock is corrected", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  await cluster.produce(3);
+  const { replica } = await cluster.backUp();
+  cluster.clockAheadMs = 45 * DAY_MS;
+  await cluster.produce(60);
+  await cluster.backUp();
+  // An inspection under the wrong clock accepts the times of these objects.
+  await cluster.time.run(120_000);
+  cluster.clockAheadMs = 0;
+  const getEndMs = () => replica.archiveStatus.restorableToMs;
+  assert.ok((getEndMs() ?? 0) <= cluster.time.wallMs());
+
+  await cluster.produce(3);
+  await cluster.backUp();
+  await cluster.time.until(() => getEndMs() !== undefined, 5_000);
+  assert.ok(getEndMs()! <= cluster.time.wallMs());
+});

@@ -36,3 +36,13 @@ export function formatDuration(
   if (ms < 2 * DAY_MS) return `${Math.floor(ms / HOUR_MS)} h`;
   return `${Math.floor(ms / DAY_MS)} ${dayUnit}`;
 }
+
+/**
+ * Like `formatDuration`, but rounds to the nearest unit. It suits a measurement,
+ * which may fall just short of the true value.
+ */
+export function formatRoundedDuration(ms: number): string {
+  const unitMs = [DAY_MS, HOUR_MS, MINUTE_MS].find((unit) => ms >= 2 * unit) ??
+    SECOND_MS;
+  return formatDuration(Math.round(ms / unitMs) * unitMs);
+}

@@ -1,5 +1,8 @@
 /** Describes the pending clock jumps of a cluster's nodes. */
-import { formatDuration } from "../../../core/text/units.ts";
+import {
+  formatDuration,
+  formatRoundedDuration,
+} from "../../../core/text/units.ts";
 import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 
@@ -14,7 +17,7 @@ export function listClockNotices({ nodes }: ClusterSnapshot): string[] {
     ({ name, role, status }) => {
       const { clockJumpMs, clockJumpRemainingMs } = status?.storage ?? {};
       if (!clockJumpMs) return [];
-      const jump = formatDuration(Number(clockJumpMs));
+      const jump = formatRoundedDuration(Number(clockJumpMs));
       const advice = role === "leader"
         ? `Retention accepts that time in ${
           formatDuration(Number(clockJumpRemainingMs))

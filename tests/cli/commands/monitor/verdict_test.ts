@@ -163,3 +163,10 @@ Deno.test("isTestingArchive() is true only for a follower with an archive that h
   ];
   assert.deepEqual(nodes.map(isTestingArchive), [true, false, false, false]);
 });
+
+Deno.test("findProblems() rounds the error of a clock to the nearest unit", () => {
+  for (const aheadMs of [45 * DAY_MS - 20, -45 * DAY_MS + 20]) {
+    const { findings } = judge(clock(0), clock(aheadMs), clock(0));
+    assert.match(findings[0].problem, /^its clock is 45 d /);
+  }
+});

@@ -1,4 +1,9 @@
-/** Finds the requests in the nodes' log events that delete a topic or set a schedule. */
+/** Finds the requests in the nodes' log events that delete or trim a topic, or set a schedule. */
+import { DEFAULT_LOG } from "../../../core/names.ts";
+import {
+  describePartition,
+  parsePartition,
+} from "../../../core/text/vocabulary.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import type { Explanation } from "./explanation.ts";
 import type { TimelineEvent } from "./timeline.ts";
@@ -11,6 +16,39 @@ export function explainDeletions(
     .map((event) =>
       attribute(event, `topic ${event.fields["name"]} was deleted`)
     );
+}
+
+/**
+ * Returns an explanation for each user's last trim of a topic or a partition. Earlier
+ * ones are only counted, because applications such as Kafka Streams trim continually.
+ */
+export function explainTrims(events: readonly TimelineEvent[]): Explanation[] {
+  const trims = findCalls(events, ["Trim", "TopicRecords.Trim"])
+    // The trim of a topic without a position only erases the results of jobs.
+    .filter(({ fields }) =>
+      fields["act"] === "Trim" || fields["beforeLatest"] ||
+      fields["beforeTimeMs"]
+    );
+  const repetitions = Map.groupBy(
+    trims,
+    (event) => `${describeTrimmed(event)} by ${event.fields["subject"]}`,
+  );
+  return Array.from(repetitions.values(), (requests) => {
+    const last = requests.at(-1)!;
+    const explanation = attribute(last, `${describeTrimmed(last)} was trimmed`);
+    if (requests.length === 1) return explanation;
+    const cause =
+      `${explanation.cause}, the last of ${requests.length} such requests`;
+    return { ...explanation, cause };
+  });
+}
+
+/** Returns the topic or the partition that a trim names. */
+function describeTrimmed({ fields }: TimelineEvent): string {
+  const { topic, log } = fields;
+  return topic === undefined
+    ? describePartition(parsePartition(String(log || DEFAULT_LOG)))
+    : `topic ${topic}`;
 }
 
 /** Returns an explanation for each new or changed schedule, which names its author. */

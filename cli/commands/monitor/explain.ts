@@ -22,12 +22,12 @@ import { readTimeline, type TimelineEvent } from "./timeline.ts";
 import { parseDurationMs } from "../../text/units.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { formatLocalTime } from "../../text/times.ts";
-import { explainSchedules } from "./change_explanations.ts";
+import { explainSchedules, explainTrims } from "./change_explanations.ts";
 
 /** Creates the `proglog doctor history` command. */
 export function historyCommand(): AnyCommand {
   const command = defineCommand("history", {
-    summary: "explain leader changes and rejected writes",
+    summary: "explain leader changes, rejected writes, deletions and trims",
     examples: [
       "proglog doctor history",
       "proglog doctor history --since 10m --events",
@@ -91,6 +91,7 @@ async function buildReport(
   return {
     explanations: [
       ...explain(timeline).filter(isRecent),
+      ...explainTrims(timeline.events.filter(isRecent)),
       ...explainSchedules(timeline.events).filter(isRecent),
       ...explainPossibleLoss(snapshot, Date.now()),
     ].sort((a, b) => a.timeMs - b.timeMs),

@@ -1,0 +1,23 @@
+/** Tests that `proglog doctor history` lists the requests that delete records. */
+import assert from "node:assert/strict";
+import { withSecureCluster } from "../../support/secure_cluster.ts";
+
+Deno.test("doctor history names the user who trimmed a topic or a partition", () =>
+  withSecureCluster(async ({ expect }) => {
+    for (const topic of ["all", "one", "kept"]) {
+      await expect(`topics create ${topic} -p 2`, /created/);
+    }
+    await expect("topics trim all --before latest --yes", /all/);
+    await expect("topics trim all --before 1h --yes", /all/);
+    await expect("topics trim one --partition 1 --before 0 --yes", /one/);
+    await expect("topics trim kept --before latest --dry-run", /kept/);
+    const history = await expect(
+      "doctor history",
+      /topic all was trimmed\n +because root .*, the last of 2 such requests/,
+    );
+    assert.match(
+      history,
+      /partition 1 of topic one was trimmed\n +because root/,
+    );
+    assert.doesNotMatch(history, /kept/);
+  }));

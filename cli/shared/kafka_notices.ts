@@ -10,6 +10,10 @@ import {
   type KafkaWait,
 } from "../../core/text/kafka_waits.ts";
 import {
+  type ArchiveLocation,
+  formatRestoreCommand,
+} from "../text/command_line.ts";
+import {
   describeOpenTransaction,
   isOverdue,
   type OpenTransaction,
@@ -38,6 +42,9 @@ interface NodeReport {
         nodeName: string;
         tls: boolean;
         kafka?: KafkaStatus | undefined;
+        storage?:
+          | { readonly archive?: ArchiveLocation | undefined }
+          | undefined;
         oldestTransaction?: OpenTransaction | undefined;
       }
     >
@@ -52,10 +59,13 @@ export function listKafkaNotices(nodes: readonly NodeReport[]): string[] {
   const brokers = nodes.flatMap(({ status }) =>
     status?.kafka ? [{ ...status.kafka, name: status.nodeName }] : []
   );
+  const [archive] = nodes.flatMap(({ status }) =>
+    status?.storage?.archive ?? []
+  );
   return [
     ...describeListeners(nodes),
     ...describeDisagreement(brokers),
-    ...describeWaits(brokers),
+    ...describeWaits(brokers, formatRestoreCommand(archive)),
     ...nodes.flatMap(({ status }) =>
       describeWithholding(status?.oldestTransaction)
     ),
@@ -136,7 +146,10 @@ function describeDisagreement(brokers: readonly BrokerStatus[]): string[] {
   ];
 }
 
-function describeWaits(brokers: readonly BrokerStatus[]): string[] {
+function describeWaits(
+  brokers: readonly BrokerStatus[],
+  restoreCommand: string,
+): string[] {
   // The producer and the consumer of one application often have the same client ID.
   const byText = Map.groupBy(
     brokers.flatMap(({ waits }) => waits),
@@ -144,7 +157,7 @@ function describeWaits(brokers: readonly BrokerStatus[]): string[] {
   );
   const lines = Array.from(
     byText,
-    ([text, [wait]]) => `${text}. ${getWaitRemedy(wait!)}`,
+    ([text, [wait]]) => `${text}. ${getWaitRemedy(wait!, restoreCommand)}`,
   );
   const omissions = brokers.filter(({ waits, waitCount }) =>
     waitCount > waits.length

@@ -21,3 +21,20 @@ export function formatCommand(
     : [...quoted, ...flags];
   return ["proglog", command, ...words].join(" ");
 }
+
+/** The address of an archive. The endpoint and the region are empty if they are not set. */
+export type ArchiveLocation = Readonly<
+  Record<"url" | "endpoint" | "region", string>
+>;
+
+/** Returns the `backup restore` command that reads an archive or, without one, a file. */
+export function formatRestoreCommand(
+  archive: ArchiveLocation | undefined,
+): string {
+  if (archive === undefined) return formatCommand("backup restore", ["FILE"]);
+  const { url, endpoint, region } = archive;
+  return formatCommand("backup restore", [url], {
+    ...(endpoint && { endpoint }),
+    ...(region && { region }),
+  });
+}

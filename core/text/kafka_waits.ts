@@ -21,13 +21,14 @@ export function describeWait(wait: KafkaWait): string {
   return `Kafka client ${quoteName(clientId)} (${origin}) waits for ${cause}`;
 }
 
-/** Returns the actions that end a wait. */
+/** Returns the actions that end a wait. `restoreCommand` names the backup, if it is known. */
 export function getWaitRemedy(
   { topic, transactionalId, needsDefaults }: KafkaWait,
+  restoreCommand = "proglog backup restore URL",
 ): string {
   if (transactionalId === "") {
     const restore =
-      `If it was deleted by mistake, run \`proglog backup restore URL --topic ${topic}\``;
+      `If it was deleted by mistake, run \`${restoreCommand} --topic ${topic}\``;
     const create =
       `${restore}. If it is new, run \`proglog topics create ${topic}\``;
     return needsDefaults

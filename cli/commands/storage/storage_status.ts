@@ -16,6 +16,7 @@ import {
   readClientOptions,
 } from "../../options/options.ts";
 import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
+import { formatRestoreCommand } from "../../text/command_line.ts";
 import { formatTable } from "../../text/table.ts";
 import { listClockNotices } from "../monitor/clock_notices.ts";
 import { formatLocalSeconds, formatLocalTime } from "../../text/times.ts";
@@ -128,10 +129,11 @@ export function formatHold(
   return `${name}, since ${formatLocalSeconds(Number(sinceMs))}`;
 }
 
-function formatBackup({ backup }: StorageStatus): string {
+function formatBackup({ archive, backup }: StorageStatus): string {
   if (backup === undefined) return "unknown without a leader";
   if (["archive_copy", "archive_foreign"].includes(backup.problem)) {
-    return "stopped; `proglog backup restore URL --dry-run` shows what the prefix can restore";
+    const command = `${formatRestoreCommand(archive)} --dry-run`;
+    return `stopped; \`${command}\` shows what the prefix can restore`;
   }
   const lag = backup.pendingEntries === 0n
     ? "up to date"

@@ -131,3 +131,28 @@ Deno.test("hasWaitingClients() is true only while a client waits", () => {
     false,
   );
 });
+
+Deno.test("listKafkaNotices() names the cluster's archive in the command that restores a topic", () => {
+  const wait = {
+    clientId: "c",
+    subject: "",
+    host: "::1",
+    topic: "t",
+    transactionalId: "",
+    needsDefaults: false,
+  };
+  const suggest = (archive?: object): string => {
+    const kafka = { hasDefaults: false, waits: [wait], waitCount: 1 };
+    const status = { nodeName: "a", kafka, storage: { archive } };
+    return /`(.*?)`/.exec(listKafkaNotices([{ status }])[0])![1];
+  };
+  assert.equal(
+    suggest({ url: "file:///mnt/a b", endpoint: "", region: "" }),
+    "proglog backup restore 'file:///mnt/a b' --topic t",
+  );
+  assert.equal(
+    suggest({ url: "s3://b", endpoint: "https://s3.test", region: "eu" }),
+    "proglog backup restore 's3://b' --endpoint 'https://s3.test' --region eu --topic t",
+  );
+  assert.equal(suggest(), "proglog backup restore FILE --topic t");
+});

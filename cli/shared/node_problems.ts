@@ -443,6 +443,16 @@ export function* checkNodeStorage(
   }
 }
 
+/** Reports whether the backup fails or is late. Only the status of the leader shows this. */
+export function isBackupStalled(status: Status | undefined): boolean {
+  return isBackupFailing(status) || isBackupLate(status?.storage);
+}
+
+function isBackupLate(storage: StorageStatus | undefined): boolean {
+  return Number(storage?.backup?.lagMs) >
+    Number(storage?.settings?.backupIntervalMs) + BACKUP_GRACE_MS;
+}
+
 function isBackupFailing(status: Status | undefined): boolean {
   const backup = status?.storage?.backup;
   return Boolean(backup?.error) && backup?.problem !== "archive_held";
@@ -475,9 +485,8 @@ function describeDamage(storage: StorageStatus): NodeProblem {
   };
 }
 
-function* checkBackup(
-  { backup, settings }: StorageStatus,
-): Iterable<NodeProblem> {
+function* checkBackup(storage: StorageStatus): Iterable<NodeProblem> {
+  const { backup } = storage;
   if (backup === undefined) return;
   const lagMs = Number(backup.lagMs);
   const lagNote = `the backup is ${formatDuration(lagMs)} behind`;
@@ -489,7 +498,7 @@ function* checkBackup(
         : `cannot use the archive${lagMs > 0 ? `, and ${lagNote}` : ""}`,
       detail: backup.error,
     };
-  } else if (lagMs > Number(settings?.backupIntervalMs) + BACKUP_GRACE_MS) {
+  } else if (isBackupLate(storage)) {
     yield {
       kind: "late_backup",
       summary: "uploads too slowly",

@@ -20,6 +20,7 @@ import {
 } from "../../shared/plan.ts";
 import { partitionOption } from "../../shared/topic_option.ts";
 import { beforeOption, trimLog, trimTopic } from "../logs/trim.ts";
+import { warnIfBackupStalled } from "./backup_warning.ts";
 import {
   changeTopics,
   defineChangeCommand,
@@ -64,6 +65,7 @@ export function topicTrimCommand(): AnyCommand {
       if (before === undefined) {
         return cmd.error("required option '--before <position>' not specified");
       }
+      await warnIfBackupStalled(readClientOptions(cmd));
       const isTime = before === "latest" || before instanceof Date;
       if (!isTime || partition !== undefined) {
         await trimLog(cmd, await findLog(cmd, partition), before);

@@ -48,6 +48,7 @@ import {
 } from "../logs/logs.ts";
 import { mayCompactMore } from "../logs/compaction_options.ts";
 import { releaseCommand } from "../logs/release.ts";
+import { warnIfBackupStalled } from "./backup_warning.ts";
 import { topicTrimCommand } from "./topic_trim.ts";
 import {
   changeTopics,
@@ -314,6 +315,7 @@ function deleteCommand(): AnyCommand {
     summary: "delete topics with the records and readers of all partitions",
     examples: ["proglog topics delete --prefix test- --dry-run"],
   }).action(async (names, { json }, cmd) => {
+    await warnIfBackupStalled(readClientOptions(cmd));
     await changeTopics(cmd, {
       preview: ({ topics }, name) => topics.delete(name, "dry_run"),
       async run({ topics }, name) {

@@ -414,3 +414,26 @@ Deno.test("restore --to accepts both times that storage prints, and the second i
     /no object is missing or truncated/,
   );
 });
+
+Deno.test("topics delete and topics trim warn while the backup is stalled", async () => {
+  await using cluster = await TestCluster.start();
+  const path = await enableArchive(cluster);
+  await cluster.client.storage.configure({ backupIntervalMs: 100 });
+  await cluster.client.topics.create("orders");
+  const getBackup = async () => (await getStorage(cluster)).backup;
+  const run = async (line: string): Promise<string> => {
+    const { code, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 0, err);
+    return err;
+  };
+  await waitFor(async () => (await getBackup())?.pendingEntries === 0n);
+  assert.equal(await run("topics delete orders --dry-run"), "");
+
+  Deno.renameSync(path, `${path}.away`);
+  await cluster.client.produce("a");
+  await waitFor(async () => (await getBackup())?.error !== "");
+  const warning = /warning: the backup is stalled, so recent records cannot be/;
+  assert.match(await run("topics trim orders --before latest --yes"), warning);
+  assert.match(await run("topics delete orders --dry-run"), warning);
+  assert.match(await run("topics delete orders --yes"), warning);
+});

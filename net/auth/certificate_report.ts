@@ -15,6 +15,7 @@ import { ProglogError } from "../../core/errors.ts";
 import { isSystemName } from "../../core/disk/system_files.ts";
 import { listNames } from "../os/files.ts";
 import { readPem } from "./pem_file.ts";
+import { CONTEXTS_DIRECTORY } from "./security_files.ts";
 
 /** Number of remaining days below which a certificate should be renewed. */
 export const EXPIRY_WARNING_DAYS = 30;
@@ -24,6 +25,42 @@ export const EXPIRY_WARNING_DAYS = 30;
  * Throws `not_found` if there are none.
  */
 export function describeCertificates(
+  directory: string,
+  nowMs: number,
+): CertificateDescription[] {
+  const descriptions = describeDirectory(directory, nowMs);
+  if (descriptions.length > 0) return descriptions;
+  throw noCertificatesError(directory);
+}
+
+/**
+ * Like `describeCertificates`, but if the config directory has none, it describes
+ * those of its contexts. Their file names are relative to the config directory.
+ */
+export function describeMachineCertificates(
+  directory: string,
+  nowMs: number,
+): CertificateDescription[] {
+  const own = describeDirectory(directory, nowMs);
+  if (own.length > 0) return own;
+  const ofContexts = listContextDirectories(directory).flatMap((context) =>
+    describeDirectory(join(directory, context), nowMs).map((description) => ({
+      ...description,
+      file: join(context, description.file),
+    }))
+  );
+  if (ofContexts.length > 0) return ofContexts;
+  throw noCertificatesError(directory);
+}
+
+/** Returns the directories of accepted client invitations, relative to a config directory. */
+export function listContextDirectories(directory: string): string[] {
+  return (listNames(join(directory, CONTEXTS_DIRECTORY)) ?? [])
+    .filter((name) => !isSystemName(name))
+    .map((name) => join(CONTEXTS_DIRECTORY, name));
+}
+
+function describeDirectory(
   directory: string,
   nowMs: number,
 ): CertificateDescription[] {
@@ -41,11 +78,9 @@ export function describeCertificates(
   const neighbors = files.flatMap(({ pem }) =>
     hasOnlyNonCertificateBlocks(pem) ? [] : parseCertificates(pem)
   );
-  const descriptions = files.flatMap(({ file, pem }) =>
+  return files.flatMap(({ file, pem }) =>
     describeCertificate(pem, { file, nowMs, neighbors }) ?? []
   );
-  if (descriptions.length > 0) return descriptions;
-  throw noCertificatesError(directory);
 }
 
 function noCertificatesError(directory: string): ProglogError {

@@ -26,7 +26,10 @@ import {
   writeAtomically,
 } from "../os/files.ts";
 import { getHostName } from "../os/process.ts";
-import { describeCertificates } from "./certificate_report.ts";
+import {
+  describeCertificates,
+  listContextDirectories,
+} from "./certificate_report.ts";
 import { readPem } from "./pem_file.ts";
 import {
   checkNoneExist,
@@ -220,6 +223,11 @@ export function issueClientCertificate(options: IssueOptions): WrittenFile[] {
  */
 export function readCa(directory: string): Issuer {
   const { certificate, key } = SECURITY_FILES.ca;
+  // A machine with a context uses an existing cluster, whose CA is elsewhere.
+  // The hint for a missing certificate would advise it to create another CA.
+  if (listContextDirectories(directory).length > 0) {
+    readCaFile(join(directory, key), "ca_key");
+  }
   const pair = findKeyPair({
     cert: readCaFile(join(directory, certificate), "certificate"),
     key: readCaFile(join(directory, key), "ca_key"),

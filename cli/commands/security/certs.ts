@@ -9,7 +9,7 @@ import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { CertificateDescription } from "../../../certs/description.ts";
 import {
-  describeCertificates,
+  describeMachineCertificates,
   EXPIRY_WARNING_DAYS,
 } from "../../../net/auth/certificate_report.ts";
 import {
@@ -124,12 +124,13 @@ function initCommand(): AnyCommand {
 
 function showCommand(): AnyCommand {
   return defineCommand("show", {
-    summary: "show the certificates in the config directory",
+    summary:
+      "show the certificates in the config directory, or else those of its contexts",
     examples: ["proglog certs show", "proglog certs show --json"],
   })
     .option("--json", "print JSON", false)
     .action((options) => {
-      const certificates = describeCertificates(
+      const certificates = describeMachineCertificates(
         resolveConfigDirectory(),
         Date.now(),
       );

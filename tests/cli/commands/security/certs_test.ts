@@ -136,3 +136,35 @@ Deno.test("a full stdout is reported without a stack trace", () =>
     );
     assert.equal(code, 1);
   }));
+
+Deno.test("certs show lists the certificates of contexts, and invite asks for the CA's key", () =>
+  withDirectory(async (directory) => {
+    const node = `${directory}-node`;
+    await proglog(node, "certs", "init");
+    const context = join(directory, "contexts", "ops");
+    Deno.mkdirSync(context, { recursive: true });
+    const read = (name: string) => Deno.readTextFileSync(join(node, name));
+    const files = {
+      "ca.pem": read("ca.pem"),
+      "client.pem": read("root-client.pem"),
+      "keystore.pem": read("root-client-key.pem") + read("root-client.pem"),
+    };
+    for (const [name, text] of Object.entries(files)) {
+      Deno.writeTextFileSync(join(context, name), text);
+    }
+
+    const shown = await proglog(directory, "certs", "show", "--json");
+    assert.equal(shown.code, 0, shown.err);
+    assert.deepEqual(
+      JSON.parse(shown.out).certificates.map(({ file }) => file),
+      ["ca.pem", "client.pem", "keystore.pem"].map((name) =>
+        `contexts/ops/${name}`
+      ),
+    );
+    for (const line of ["invite node 127.0.0.2", "certs renew"]) {
+      const { code, err } = await proglog(directory, ...line.split(" "));
+      assert.equal(code, 1);
+      assert.match(err, /cannot issue certificates.*machine that has ca-key/);
+      assert.doesNotMatch(err, /certs init/);
+    }
+  }));

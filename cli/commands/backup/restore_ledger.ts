@@ -84,11 +84,21 @@ export async function restoreJobEntries(
     );
   }
   for await (const values of readJobEntries(restore, ownerId)) {
-    for (const entries of toRequests(convertEntries(restore, values, target))) {
-      const records = concatBytes(entries);
-      const batch = { logId, baseOffset: 0, appends: [], records };
-      await client.backups.restoreRecords(source, batch);
-    }
+    const entries = convertEntries(restore, values, target);
+    await sendEntries(client, { source, logId }, entries);
+  }
+}
+
+/** Sends encoded entries to the ledger of a restored log. */
+async function sendEntries(
+  client: ProglogClient,
+  { source, logId }: { readonly source: string; readonly logId: LogId },
+  entries: Iterable<Uint8Array>,
+): Promise<void> {
+  for (const part of toRequests(entries)) {
+    const records = concatBytes(part);
+    const batch = { logId, baseOffset: 0, appends: [], records };
+    await client.backups.restoreRecords(source, batch);
   }
 }
 
@@ -223,11 +233,15 @@ export function listSchedules(
   });
 }
 
-/** Declares the schedules of a topic again. They continue with their next occurrence. */
+/**
+ * Declares the schedules of a topic again, and restores their last runs. They continue
+ * with their next occurrence.
+ */
 export async function restoreSchedules(
   client: ProglogClient,
-  { summary, name }: LedgerRestore,
+  { summary, name, source }: LedgerRestore,
 ): Promise<void> {
+  const entries: Uint8Array[] = [];
   for (const { id, definition } of listSchedules(summary)) {
     const { cron, timeZone, intervalMs, missed, overlap } = definition;
     const { key, value, headers } = decodeRecord(definition.record, 0);
@@ -241,5 +255,13 @@ export async function restoreSchedules(
       headers,
       ...(key.length > 0 && { key }),
     });
+    const entryKey = ENTRY_KINDS.schedule + id;
+    entries.push(encodeRecords([{
+      key: encoder.encode(entryKey),
+      value: summary.schedules.get(entryKey)!,
+    }]));
   }
+  if (entries.length === 0) return;
+  const logId = (await client.logs.describe(name)).id as LogId;
+  await sendEntries(client, { source, logId }, entries);
 }

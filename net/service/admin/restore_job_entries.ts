@@ -1,6 +1,7 @@
 /**
- * Adds the job IDs and results of a backup to a topic that `backup restore --topic` is
- * restoring. The client has adapted them to this cluster's queue epochs and clock.
+ * Adds the job IDs, the results and the last runs of schedules in a backup to a topic that
+ * `backup restore --topic` is restoring. The client has adapted them to this cluster's
+ * queue epochs and clock.
  */
 import { decode } from "../../../core/bytes/layout.ts";
 import { decodeStoredValue } from "../../../core/cluster/atomic_writes/ledger_entries.ts";
@@ -14,6 +15,7 @@ import {
   skipRecords,
 } from "../../../core/log/record/record_walk.ts";
 import { authorizeRestoredRecords } from "../access/rules/indirect_access.ts";
+import type { Ledgers } from "../ledger/ledgers.ts";
 import {
   ENTRY_KINDS,
   ledgerMissingError,
@@ -29,6 +31,12 @@ import {
 } from "../queues/outcomes/job_entries.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { raiseForRequest } from "../requests/level_raise.ts";
+import {
+  CATALOG_ID,
+  readSchedule,
+  SCHEDULE,
+  toScheduleEntry,
+} from "../schedules/schedule_entries.ts";
 import type { Call } from "../types.ts";
 
 /** Maximum number of entries in one request. */
@@ -49,7 +57,10 @@ export function isTopicRestore(
     logs.get(logId)!.labels.has(label);
 }
 
-/** Writes encoded entries to the ledger of a log, except those whose keys it already has. */
+/**
+ * Writes encoded entries to the ledger of a log, except those whose keys it already has.
+ * The entry of a schedule only supplies the last run of a schedule that has been declared.
+ */
 export async function restoreJobEntries(
   { replica, ledgers, guard }: RaftGroup,
   call: Call,
@@ -67,12 +78,32 @@ export async function restoreJobEntries(
   await ledgers.withLocks(entries, async () => {
     const missing: NewEntry[] = [];
     for (const entry of entries) {
-      if (!await ledgers.get(entry, call.signal)) missing.push(entry);
+      if (entry.key.startsWith(ENTRY_KINDS.schedule)) {
+        missing.push(...await planLastRun(ledgers, entry, call.signal));
+      } else if (!await ledgers.get(entry, call.signal)) missing.push(entry);
     }
     if (missing.length === 0) return;
     const result = await ledgers.write({}, missing);
     if (result.kind !== "applied") throw ledgerMissingError();
   });
+}
+
+/** Returns the entry that gives a schedule the last run in its backup, unless it has run since. */
+async function planLastRun(
+  ledgers: Ledgers,
+  { ownerId, key, value }: NewEntry,
+  signal: AbortSignal,
+): Promise<NewEntry[]> {
+  const ref = { ownerId, id: key.slice(ENTRY_KINDS.schedule.length) };
+  const stored = await readSchedule(ledgers, ref, signal);
+  if (stored === undefined || stored.progress.lastMs > 0) return [];
+  const progress = { ...stored.progress, lastMs: decodeLastRunMs(value) };
+  return [toScheduleEntry(ref, { definition: stored.definition, progress })];
+}
+
+function decodeLastRunMs(stored: Uint8Array): number {
+  const { value } = decodeStoredValue(stored);
+  return decode(SCHEDULE, value, "a schedule").progress.lastMs;
 }
 
 function decodeEntries(ownerId: LogId, records: Uint8Array): NewEntry[] {
@@ -94,7 +125,10 @@ function decodeEntries(ownerId: LogId, records: Uint8Array): NewEntry[] {
   return entries;
 }
 
-/** Reports whether a record is a valid ID, outcome, failure, retry or replacement of a job. */
+/**
+ * Reports whether a record is a valid schedule, or a valid ID, outcome, failure, retry or
+ * replacement of a job.
+ */
 function isJobEntry(key: string, stored: Uint8Array): boolean {
   try {
     const entry = decodeStoredValue(stored);
@@ -105,6 +139,10 @@ function isJobEntry(key: string, stored: Uint8Array): boolean {
     else if (key.startsWith(ENTRY_KINDS.jobId)) {
       decode(POSITION, entry.value, "the position of a job");
       return entry.offsets.length === 1;
+    } else if (key.startsWith(ENTRY_KINDS.schedule)) {
+      // The ID of a job contains the time of its run as a date.
+      const isDate = !Number.isNaN(new Date(decodeLastRunMs(stored)).getTime());
+      return isDate && key !== ENTRY_KINDS.schedule + CATALOG_ID;
     } else return parseReplacedKey(key) !== undefined;
     return true;
   } catch (error) {

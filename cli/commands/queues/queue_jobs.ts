@@ -1,9 +1,11 @@
 /** The options and output formats that the subcommands of `proglog queues` share. */
 import { Buffer, isUtf8 } from "node:buffer";
+import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { Option } from "../../options/commander.ts";
 import { escapeInvisible } from "../../../core/names.ts";
-import type { JobInfo } from "../../../net/client/mod.ts";
+import type { JobInfo, LogInfo } from "../../../net/client/mod.ts";
+import { parseOrigin } from "../../../net/service/topics/topic_epochs.ts";
 import { commandLineOnly } from "../../options/options.ts";
 import { recordToJson } from "../records/record_json.ts";
 import { formatTable } from "../../text/table.ts";
@@ -164,11 +166,22 @@ function formatFailures(
     : `${current}, and ${earlierAttempts} before it was retried`;
 }
 
-/** Formats all details of one job. */
+/** Names the event that the append time of a job records. */
+function describeAppend(job: JobInfo, log: LogInfo | undefined): string {
+  if (job.state === "dead" || job.state === "resolved") return "died";
+  const origin = parseOrigin(log?.labels[LOG_SETTINGS.restoredFrom.label]);
+  // A job that waited in a store has kept its time, which precedes the restored log.
+  const hasRestoreTime = job.offset < (origin?.endOffset ?? 0) &&
+    job.appendTimeMs >= (log?.createdMs ?? 0);
+  return hasRestoreTime ? "restored" : "added";
+}
+
+/** Formats all details of one job. `log` is its partition, if the caller may describe that. */
 export function formatJobDetails(
   job: JobInfo,
   info: NamedQueue,
   nowMs: number,
+  log?: LogInfo,
 ): string[] {
   const { attemptsMax, deadLog } = info;
   const { state, attempts, dueMs, letter, record, appendTimeMs } = job;
@@ -195,7 +208,7 @@ export function formatJobDetails(
     ): [string, string] => [n === 0 ? "stack" : "", line]),
     ["due", dueMs !== undefined && formatDue(dueMs, formatTime)],
     [
-      state === "dead" || state === "resolved" ? "died" : "added",
+      describeAppend(job, log),
       appendTimeMs > 0 && formatTime(appendTimeMs),
     ],
     ["finished", finishedMs !== undefined && formatTime(finishedMs)],

@@ -9,6 +9,7 @@ import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
 import type {
   JobFilter,
   JobInfo,
+  LogInfo,
   ProglogClient,
   QueueInfo,
 } from "../../../net/client/mod.ts";
@@ -215,10 +216,26 @@ function showCommand(): AnyCommand {
         const info = queues.find(({ log }) => log === job.log) ?? first;
         if (options.json) {
           printJson({ log: info.log, queue, ...jobToJson(job) });
-        } else formatJobDetails(job, info, Date.now()).forEach(printEscaped);
+        } else {
+          const log = await tryDescribeLog(client, info.log);
+          formatJobDetails(job, info, Date.now(), log).forEach(printEscaped);
+        }
         if (wait !== undefined) throwUnlessSucceeded(job);
       });
     });
+}
+
+/** Describes a log. Resolves to undefined if the cluster refuses. */
+async function tryDescribeLog(
+  client: ProglogClient,
+  name: string,
+): Promise<LogInfo | undefined> {
+  try {
+    return await client.logs.describe(name);
+  } catch (error) {
+    if (isProglogError(error)) return undefined;
+    throw error;
+  }
 }
 
 /** Returns a job when it has finished, or in its current state after `waitMs`. */

@@ -52,6 +52,13 @@ export function findOrigin(
   const label = logs.settings(logId)?.labels.get(
     LOG_SETTINGS.restoredFrom.label,
   );
+  return parseOrigin(label);
+}
+
+/** Parses the label that a restore sets. Returns undefined if it is absent or malformed. */
+export function parseOrigin(
+  label: string | undefined,
+): RestoreOrigin | undefined {
   const [, id, end] = /^(\d+|-) (\d+)$/.exec(label ?? "") ?? [];
   if (end === undefined) return undefined;
   return {

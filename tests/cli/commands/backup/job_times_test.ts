@@ -26,3 +26,28 @@ Deno.test("restore --topic keeps the last run of a schedule", async () => {
   assert.ok(original[1][0] > 0);
   assert.deepEqual(await listLastRuns("copy"), original);
 });
+
+Deno.test("queues show does not report the time of a restore as that of an addition", async () => {
+  await using cluster = await TestCluster.start();
+  const queue = cluster.client.queue("mail");
+  const worker = queue.work(() => "sent");
+  await queue.add("x", { id: "done" });
+  await queue.waitFor("done");
+  await worker.close();
+  await queue.add("x", { id: "ready" });
+  const file = `${cluster.directory}/f`;
+  await run(cluster, `backup ${file}`);
+  await run(cluster, `backup restore ${file} --topic mail=copy`);
+  await cluster.client.queue("copy").add("x", { id: "new" });
+  for (
+    const [job, label] of [
+      ["mail --id done", "added"],
+      ["copy --id done", "restored"],
+      ["copy --id ready", "restored"],
+      ["copy --id new", "added"],
+    ]
+  ) {
+    const details = await run(cluster, `queues show ${job}`);
+    assert.deepEqual(details.match(/^(added|restored)/gm), [label], job);
+  }
+});

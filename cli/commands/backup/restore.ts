@@ -590,7 +590,7 @@ async function runSelection(
   if (unlisted.size > 0) {
     const names = formatNames([...unlisted].map(quoteName), unlisted.size);
     printNotice(
-      `these groups resume at their positions, but their listings omit those until the next commit: ${names}. Storing a group's offsets needs a grant on the group`,
+      `these groups resume at their positions, but without the metadata of their commits, and one that this cluster lacks is not listed until it commits: ${names}. Storing a group's offsets needs a grant on the group`,
     );
   }
   const pausable = new Set(

@@ -82,6 +82,8 @@ export class Cursors implements TableSection {
   onEpochEnded: (cursor: CursorRef) => void = () => undefined;
   /** The cursors, in creation order. */
   #cursors = new Map<string, CursorState>();
+  /** The logs in which each name has a cursor. */
+  #logIdsByName = new Map<string, Set<LogId>>();
   /** Number of cursors per partition and creator, keyed by `quotaKey`. */
   #countsByCreator = new Map<string, number>();
   readonly #logs: Pick<Logs, "nextOffset">;
@@ -130,6 +132,11 @@ export class Cursors implements TableSection {
   /** Returns all cursors in creation order. */
   values(): Iterable<CursorState> {
     return this.#cursors.values();
+  }
+
+  /** Returns the logs that have a cursor with a name. */
+  listLogs(name: string): LogId[] {
+    return [...this.#logIdsByName.get(name) ?? []];
   }
 
   /** Deletes the cursors of several logs in one pass. */
@@ -400,6 +407,8 @@ export class Cursors implements TableSection {
     this.#holdings.add(cursor.createdBy, 1);
     const key = quotaKey(cursor.logId, cursor.createdBy);
     this.#countsByCreator.set(key, (this.#countsByCreator.get(key) ?? 0) + 1);
+    const logIds = this.#logIdsByName.get(cursor.name) ?? new Set();
+    this.#logIdsByName.set(cursor.name, logIds.add(cursor.logId));
     this.#set(cursor);
   }
 
@@ -409,6 +418,9 @@ export class Cursors implements TableSection {
     const remaining = (this.#countsByCreator.get(key) ?? 0) - 1;
     if (remaining > 0) this.#countsByCreator.set(key, remaining);
     else this.#countsByCreator.delete(key);
+    const logIds = this.#logIdsByName.get(cursor.name);
+    logIds?.delete(cursor.logId);
+    if (logIds?.size === 0) this.#logIdsByName.delete(cursor.name);
     this.#cursors.delete(cursorKey(cursor));
     this.onEpochEnded(cursor);
     this.#observer?.cursorDeleted(cursor);
@@ -468,6 +480,7 @@ export class Cursors implements TableSection {
 
   adopt(source: Cursors): void {
     this.#cursors = source.#cursors;
+    this.#logIdsByName = source.#logIdsByName;
     this.#countsByCreator = source.#countsByCreator;
     this.#holdings = source.#holdings;
   }

@@ -174,6 +174,17 @@ export class ConsumerGroups implements TableSection, CursorObserver {
   }
 
   /**
+   * Returns the logs in which a group has no offset, but resumes at a native cursor that
+   * its first commit would adopt.
+   */
+  listAdoptableLogs(identity: GroupIdentity): LogId[] {
+    const offsets = this.#groups.get(identity.id)?.offsets;
+    return this.#parts.cursors.listLogs(identity.cursorName).filter((logId) =>
+      !offsets?.has(logId) && this.#mayUseCursor(identity, logId)
+    );
+  }
+
+  /**
    * Reports whether a group has had no members and no commits since a time, and
    * no native reader or open transaction uses its cursors. A share group is never idle.
    */

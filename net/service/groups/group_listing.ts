@@ -39,10 +39,7 @@ import {
   authorizeGroup,
   findOwner,
 } from "../kafka/consumer_groups/group_store.ts";
-import {
-  findCommittedOffset,
-  findUncommittedInput,
-} from "./uncommitted_lag.ts";
+import { findUncommittedInput } from "./uncommitted_lag.ts";
 import { findLiveTopic } from "../logs/live_topics.ts";
 
 const PAGE_SIZE_MAX = 1_000;
@@ -88,7 +85,7 @@ interface GroupSnapshot extends GroupDescription {
   readonly activeMs: number;
   /** The assignments of each member. */
   readonly assignments: readonly Assignment[][];
-  /** The logs in which the group has an offset. */
+  /** The logs in which the group has a position. */
   readonly logIds: readonly LogId[];
 }
 
@@ -272,20 +269,23 @@ function openTopic(
   };
 }
 
-/** Returns a group's position in a log, or undefined if it has no committed offset. */
+/** Returns a group's position in a log, or undefined if it has none. */
 function readPosition(
   raftGroup: RaftGroup,
   groupId: string,
   logId: LogId,
 ): Position | undefined | Cold {
   const { consumerGroups, cursors, logs } = raftGroup.replica;
-  const name = consumerGroups.get(groupId)?.cursorName ?? "";
+  const group = consumerGroups.get(groupId);
+  if (group === undefined) return undefined;
+  const name = group.cursorName;
   const queue = raftGroup.coordinator.isShareGroup(groupId)
     ? raftGroup.replica.queues.get({ logId, name })
     : undefined;
   const committedOffset = queue?.finished.floor ??
-    findCommittedOffset(raftGroup.replica, groupId, logId);
-  if (committedOffset === undefined) return undefined;
+    consumerGroups.getResumeOffset(group, logId)?.offset;
+  // A negative offset counts as none, as it does for clients.
+  if (committedOffset === undefined || committedOffset < 0) return undefined;
   const cursor = cursors.get({ logId, name })!;
   const state = logs.get(logId);
   const log = state && raftGroup.log(state.name);

@@ -16,6 +16,7 @@ import { quoteName } from "../../../../core/names.ts";
 import { filterInSteps } from "../../../../core/timing/steps.ts";
 import type * as api from "../../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../../rpc/types.ts";
+import { isPermitted } from "../../logs/log_access.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { executeCommand } from "../../replica.ts";
 import type { Call } from "../../types.ts";
@@ -68,7 +69,7 @@ export async function deleteGroup(
   const description = raftGroup.coordinator.describe(groupId);
   if (description === undefined) throw noSuchGroupError(groupId);
   if (description.members.length > 0) throw hasMembersError(groupId);
-  await removeGroup(raftGroup, groupId);
+  await removeGroup(raftGroup, call, groupId);
 }
 
 /**
@@ -99,7 +100,7 @@ export async function deleteGroups(
       const removals = await Promise.all(
         current.map((id) =>
           currentMembers(raftGroup, id).length === 0 &&
-          (dryRun || removeUnlessJoined(raftGroup, id))
+          (dryRun || removeUnlessJoined(raftGroup, call, id))
         ),
       );
       for (const [index, id] of current.entries()) {
@@ -152,10 +153,11 @@ function checkDeletionFilter(
 /** Deletes a group, and resolves to false if a member's generation was stored first. */
 async function removeUnlessJoined(
   raftGroup: RaftGroup,
+  call: Call,
   groupId: string,
 ): Promise<boolean> {
   try {
-    await removeGroup(raftGroup, groupId);
+    await removeGroup(raftGroup, call, groupId);
     return true;
   } catch (error) {
     if (isProglogError(error, "conflict")) return false;
@@ -165,12 +167,14 @@ async function removeUnlessJoined(
 
 async function removeGroup(
   raftGroup: RaftGroup,
+  call: Call,
   groupId: string,
 ): Promise<void> {
   if (raftGroup.coordinator.isShareGroup(groupId)) {
     const remove = () => removeShareGroup(raftGroup, groupId);
     return await raftGroup.coordinator.shareMembers.lock(groupId, remove);
   }
+  const adoptable = listAdoptableCursors(raftGroup, call, groupId);
   const logIds = raftGroup.replica.consumerGroups.get(groupId)?.offsets.keys();
   if (logIds !== undefined) {
     const notifyReaders = prepareNotification(raftGroup, groupId, [...logIds]);
@@ -178,6 +182,27 @@ async function removeGroup(
     notifyReaders();
   }
   forgetIfDeleted(raftGroup, groupId);
+  // These come last, because a member that joins meanwhile resumes at them.
+  if (adoptable.length > 0 && findOwner(raftGroup, groupId) === undefined) {
+    await deleteCursors(raftGroup, adoptable);
+  }
+}
+
+/**
+ * Returns the native cursors at which a group would resume, such as those that a restore
+ * has left. The group does not own them yet, so the caller needs a grant on their topics.
+ */
+function listAdoptableCursors(
+  { replica: { consumerGroups, logs }, guard }: RaftGroup,
+  { peer }: Call,
+  groupId: string,
+): CursorRef[] {
+  const group = consumerGroups.get(groupId);
+  if (group === undefined) return [];
+  const actions = ["consume", "admin"] as const;
+  return consumerGroups.listAdoptableLogs(group)
+    .filter((id) => isPermitted(guard, peer, { log: logs.name(id)!, actions }))
+    .map((logId) => ({ logId, name: group.cursorName }));
 }
 
 /** Deletes a share group last, so that a repeated request completes a partial deletion. */
@@ -240,14 +265,19 @@ export async function deleteOffsets(
   const resolver = new PartitionResolver(raftGroup, call.peer);
   const stored = raftGroup.replica.consumerGroups.get(groupId)?.offsets;
   const logIds = new Set<LogId>();
+  const requested = new Set<LogId>();
   const failures = partitions.map((ref): DeletionFailure => {
     const logId = resolver.resolve(ref);
     if (logId instanceof ProglogError) return logId;
     if (subscribed?.has(ref.topic) ?? true) return "subscribed";
     if (stored?.has(logId)) logIds.add(logId);
+    requested.add(logId);
     return undefined;
   });
+  const adoptable = listAdoptableCursors(raftGroup, call, groupId)
+    .filter(({ logId }) => requested.has(logId));
   await removeOffsets(raftGroup, groupId, [...logIds]);
+  if (adoptable.length > 0) await deleteCursors(raftGroup, adoptable);
   return failures;
 }
 

@@ -8,6 +8,7 @@ import { getTopicEpoch } from "../../topics/topic_epochs.ts";
 import type { Call, Caller } from "../../types.ts";
 import {
   groupBarrier,
+  listGroupLogs,
   type PartitionRef,
   PartitionResolver,
   runScan,
@@ -141,14 +142,14 @@ function* readOffsets(
   return offsets;
 }
 
-/** Yields the partitions in which a group has an offset. */
+/** Yields the partitions in which a group has a position. */
 function* listPartitions(
-  { replica }: RaftGroup,
+  raftGroup: RaftGroup,
   groupId: string,
 ): Generator<PartitionRef> {
-  const logIds = replica.consumerGroups.get(groupId)?.offsets.keys() ?? [];
-  for (const logId of [...logIds]) {
-    const found = replica.topics.findByLog(logId);
+  if (raftGroup.coordinator.isShareGroup(groupId)) return;
+  for (const logId of listGroupLogs(raftGroup, groupId)) {
+    const found = raftGroup.replica.topics.findByLog(logId);
     if (found === undefined) continue;
     const { topic, partition } = found;
     yield { topic: topic.name, topicId: topic.logIds[0]!, partition };

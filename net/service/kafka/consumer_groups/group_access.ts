@@ -95,15 +95,19 @@ export function currentMembers(
   return source?.members ?? [];
 }
 
-/** Returns the logs in which a group has an offset, or a share group has a queue. */
+/** Returns the logs in which a group has a position, or a share group has a queue. */
 export function listGroupLogs(
   { replica }: RaftGroup,
   groupId: string,
 ): LogId[] {
   const stored = replica.consumerGroups.get(groupId);
-  if (!isShareGroup(stored)) return [...stored?.offsets.keys() ?? []];
+  if (stored === undefined) return [];
+  if (!isShareGroup(stored)) {
+    const adoptable = replica.consumerGroups.listAdoptableLogs(stored);
+    return [...stored.offsets.keys(), ...adoptable];
+  }
   return [...replica.queues.values()]
-    .filter(({ name }) => name === stored!.cursorName)
+    .filter(({ name }) => name === stored.cursorName)
     .map(({ logId }) => logId);
 }
 

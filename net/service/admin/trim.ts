@@ -29,13 +29,11 @@ import { withCursors } from "../logs/log_plans.ts";
 import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
 import { addResultsRemark } from "../queues/erasure/result_erasure.ts";
+import { checkTrimTime } from "../records/trim_time.ts";
 import type { ServedLog } from "../replica.ts";
 import { describeTrimmedJobs, trimStores } from "../trim_jobs.ts";
 import type { Call } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
-
-/** How far a caller's clock may be ahead of the leader's. */
-const CLOCK_SKEW_MAX_MS = 60_000;
 
 /**
  * Commits a trim on the leader, and reports the space that it frees on the
@@ -144,16 +142,4 @@ function resolveTrimOffset(
   if (beforeTimeMs === undefined) return offset(beforeOffset);
   checkTrimTime(raftGroup, beforeTimeMs);
   return log.offsetAtTime(beforeTimeMs);
-}
-
-/** Throws `invalid_argument` for a time in the future, which would delete every record. */
-export function checkTrimTime(
-  { clock }: RaftGroup,
-  beforeTimeMs: number,
-): void {
-  if (beforeTimeMs <= clock.wallMs() + CLOCK_SKEW_MAX_MS) return;
-  throw new ProglogError(
-    "invalid_argument",
-    `Cannot trim before ${beforeTimeMs} ms since 1970: that time is in the future`,
-  );
 }

@@ -15,7 +15,7 @@ import type {
   TopicProduceRequest,
   TopicProduceResponse,
 } from "../../rpc/types.ts";
-import { checkTrimTime } from "../admin/trim.ts";
+import { checkTrimTime } from "../records/trim_time.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import { leaderContext } from "../leader_reads.ts";
 import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";

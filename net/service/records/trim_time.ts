@@ -1,0 +1,18 @@
+/** Validates the time in a request that trims a log or a topic. */
+import { ProglogError } from "../../../core/errors.ts";
+import type { RaftGroup } from "../raft_group.ts";
+
+/** How far a caller's clock may be ahead of the leader's. */
+const CLOCK_SKEW_MAX_MS = 60_000;
+
+/** Throws `invalid_argument` for a time in the future, which would delete every record. */
+export function checkTrimTime(
+  { clock }: RaftGroup,
+  beforeTimeMs: number,
+): void {
+  if (beforeTimeMs <= clock.wallMs() + CLOCK_SKEW_MAX_MS) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot trim before ${beforeTimeMs} ms since 1970: that time is in the future`,
+  );
+}

@@ -47,10 +47,14 @@ import {
   withTopicWarning,
 } from "../../shared/topic_option.ts";
 import {
+  precedesTopic,
+  readRestoredLog,
+  readRestoredTopic,
+} from "./consume_restored.ts";
+import {
   followLogUntil,
   followTopicUntil,
   type WaitOptions,
-  warnIfRestoredLater,
 } from "./consume_until.ts";
 import { outputOption } from "./exec_output.ts";
 import { parseFormat } from "./record_format.ts";
@@ -230,16 +234,19 @@ function cursorOptions() {
     .addOption(outputOption().conflicts("ackEvery"));
 }
 
-/** Creates the printer that the output options select. */
-function createPrinter(command: ConsumeCommand): Printer {
-  const { count, key, header, until, to } = command.opts();
+/** Creates the printer that the output options select, with a limit on append times. */
+function createPrinter(
+  command: ConsumeCommand,
+  untilMs: number = Infinity,
+): Printer {
+  const { count, key, header, to } = command.opts();
   return new Printer({
     format: selectFormat(command.opts()),
     // A transform counts its commits, because it may render a record twice.
     countMax: to === undefined ? count ?? Infinity : Infinity,
     key: key === undefined ? undefined : new TextEncoder().encode(key),
     headers: header,
-    untilMs: until ?? Infinity,
+    untilMs,
   });
 }
 
@@ -299,7 +306,7 @@ async function consume(command: ConsumeCommand): Promise<void> {
     : { start: "time", offset: sinceMs };
   const progress = options.follow ? undefined : createProgress(options);
   try {
-    const { log, topic, follow, consistency } = options;
+    const { log, topic, follow, consistency, until } = options;
     const reconnectTimeoutMs = readReconnectTimeoutMs(command);
     const range = {
       ...from,
@@ -309,19 +316,24 @@ async function consume(command: ConsumeCommand): Promise<void> {
       signal: stop.signal,
       onWithheld: (count: number) => printWithheldNotice(topic ?? log, count),
     };
-    const printer = createPrinter(command);
     const shutdown = { stop: stop.signal, terminate: stop.signal };
-    const translation = translate === undefined
-      ? undefined
-      : { command: translate, printer, shutdown };
     const connection = {
       ...readClientOptions(command),
       readsFromAddrs: consistency === "local",
     };
     await withClient(connection, async (client, onWarning) => {
-      await warnIfRestoredLater(client, topic ?? log, options.until);
+      const endsBeforeTopic = until !== undefined &&
+        await precedesTopic(client, topic ?? log, until);
+      const printer = createPrinter(
+        command,
+        endsBeforeTopic ? Infinity : until,
+      );
+      const translation = translate === undefined
+        ? undefined
+        : { command: translate, printer, shutdown };
       const task = {
         options,
+        endsBeforeTopic,
         range: { ...range, onWarning },
         printer,
         translation,
@@ -347,6 +359,8 @@ async function consume(command: ConsumeCommand): Promise<void> {
 /** The records to read without a cursor, and where to print them. */
 interface PrintTask {
   readonly options: ConsumeValues;
+  /** Whether --until precedes the topic, so that it selects only restored records. */
+  readonly endsBeforeTopic: boolean;
   readonly range: Omit<ConsumeRange, "onStart"> & WaitOptions;
   readonly printer: Printer;
   readonly translation: TranslateOptions | undefined;
@@ -355,9 +369,10 @@ interface PrintTask {
 
 async function printLog(
   client: ProglogClient,
-  { options: { log, key, until }, range, printer, translation, progress }:
+  { options, endsBeforeTopic, range, printer, translation, progress }:
     PrintTask,
 ): Promise<void> {
+  const { log, key, until } = options;
   const logRange = {
     ...range,
     log,
@@ -366,8 +381,9 @@ async function printLog(
     // ends the read, whatever its key.
     ...(key !== undefined && until === undefined && { key }),
   };
-  const batches = range.follow && until !== undefined
-    ? followLogUntil(client, logRange, until)
+  const readUntil = endsBeforeTopic ? readRestoredLog : followLogUntil;
+  const batches = until !== undefined && (range.follow || endsBeforeTopic)
+    ? readUntil(client, logRange, until)
     : client.consume(logRange);
   for await (const batch of batches) {
     const printedBefore = printer.printedCount;
@@ -381,12 +397,14 @@ async function printLog(
 
 async function printTopic(
   topic: TopicClient,
-  { options, range, printer, translation, progress }: PrintTask,
+  { options, endsBeforeTopic, range, printer, translation, progress }:
+    PrintTask,
 ): Promise<void> {
   const { partition: partitions, until } = options;
   const topicRange = { ...range, ...(partitions && { partitions }) };
-  const pages = range.follow && until !== undefined
-    ? followTopicUntil(topic, topicRange, until)
+  const readUntil = endsBeforeTopic ? readRestoredTopic : followTopicUntil;
+  const pages = until !== undefined && (range.follow || endsBeforeTopic)
+    ? readUntil(topic, topicRange, until)
     : topic.pages(topicRange);
   for await (const page of pages) {
     const printedBefore = printer.printedCount;

@@ -3,9 +3,6 @@
  * then reads what remains, so that it ends on an idle log and omits no backlog. The
  * caller discards the records with later append times.
  */
-import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
-import { formatIsoTime } from "../../../core/text/iso_time.ts";
-import { printNotice } from "../../terminal/output.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
 import type {
@@ -85,28 +82,6 @@ export async function* followTopicUntil(
     for (const batch of page) offsets.set(batch.partition, offsetAfter(batch));
     yield page;
   }
-}
-
-/** Prints a notice if `untilMs` selects nothing because the topic was restored after it. */
-export async function warnIfRestoredLater(
-  client: ProglogClient,
-  topic: string,
-  untilMs: number | undefined,
-): Promise<void> {
-  if (untilMs === undefined) return;
-  const info = await client.logs.describe(topic).catch((error) => {
-    // The read reports its own failures.
-    if (!isProglogError(error)) throw error;
-  });
-  if (
-    !info?.labels[LOG_SETTINGS.restoredFrom.label] ||
-    untilMs >= (info.createdMs ?? 0)
-  ) return;
-  printNotice(
-    `--until compares append times, and topic ${topic} was restored at ${
-      formatIsoTime(info.createdMs!)
-    }, so it selects no record. Filter --json by timestamp_ms instead`,
-  );
 }
 
 async function* followUntil<T>(

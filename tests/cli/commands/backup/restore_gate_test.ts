@@ -142,17 +142,6 @@ Deno.test("a time before the deletion selects the same records in the restored t
   await run(cluster, `groups reset billing --topic pay --to @${time} --yes`);
   const { topics } = await cluster.client.groups.describe("billing");
   assert.equal(topics[0].partitions[0].committedOffset, 1);
-  const { err } = await cluster.run([
-    "consume",
-    "--topic",
-    "pay",
-    "--until",
-    time,
-  ]);
-  assert.match(
-    err,
-    /--until compares append times, and topic pay was restored/,
-  );
 });
 
 Deno.test("a client that opens its queue during a restore does not resolve the dead jobs", async () => {

@@ -42,8 +42,12 @@ export async function restoreReaders(
       Math.min(queue?.store.startOffset ?? cursor.offset, range.endOffset),
       range.fromOffset,
     );
-    if (await importOffset(client, restore, { ...cursor, offset })) continue;
     const group = sections.consumerGroups.findByCursorName(cursor.name);
+    // A negative offset means that the group has no position. A cursor would give it one.
+    const committed = group &&
+      sections.consumerGroups.getOffset(group.id, log.id);
+    if (committed && committed.offset < 0 && !cursor.holdBytesMax) continue;
+    if (await importOffset(client, restore, { ...cursor, offset })) continue;
     if (group?.offsets.has(log.id)) restore.onUnlistedGroup?.(group.id);
     const { holdBytesMax } = cursor;
     await client.cursors.put({
@@ -70,7 +74,7 @@ async function importOffset(
   const group = consumerGroups.findByCursorName(cursor.name);
   const committed = group && consumerGroups.getOffset(group.id, cursor.logId);
   // An import cannot set a hold on retention.
-  if (!committed || committed.offset < 0 || cursor.holdBytesMax) return false;
+  if (!committed || cursor.holdBytesMax) return false;
   const offsets = [{
     ...parsePartition(name),
     offset: BigInt(cursor.offset),

@@ -52,3 +52,18 @@ Deno.test("a backup has the offsets of a consumer group", async (t) => {
     });
   });
 });
+
+Deno.test("restore --topic gives no position to a group that has committed a negative offset", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await cluster.create("orders", "a", "b");
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const group = new GroupClient(kafka, "billing");
+  assert.equal(await group.commit("orders", -1, await group.join("orders")), 0);
+  const file = `${cluster.directory}/all.backup`;
+  assert.equal((await cluster.run(["backup", file])).code, 0);
+  const restore = ["backup", "restore", file, "--topic", "orders=copy"];
+  assert.equal((await cluster.run(restore)).code, 0);
+  assert.equal(await group.fetch("copy"), -1);
+});

@@ -1,6 +1,8 @@
 // Tests that `backup` and `restore` carry the offsets of Kafka consumer groups.
 
 import assert from "node:assert/strict";
+import { OFFSET_FETCH } from "../../../../net/protocol/kafka/messages/offsets.ts";
+import { toCursorName } from "../../../../net/group_cursor_names.ts";
 import { GroupClient } from "../../../net/gateway/kafka/support/group_client.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
 import { TestCluster } from "../../support/cluster.ts";
@@ -65,5 +67,27 @@ Deno.test("restore --topic gives no position to a group that has committed a neg
   assert.equal((await cluster.run(["backup", file])).code, 0);
   const restore = ["backup", "restore", file, "--topic", "orders=copy"];
   assert.equal((await cluster.run(restore)).code, 0);
+  assert.equal(await group.fetch("copy"), -1);
+});
+
+Deno.test("Kafka clients list and delete a position that is restored as a plain cursor", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await cluster.create("orders", "a", "b");
+  await cluster.create("copy", "a", "b");
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const group = new GroupClient(kafka, "billing");
+  assert.equal(await group.commit("orders", 2, { generationId: -1 }), 0);
+  const cursor = toCursorName("billing");
+  await cluster.client.cursors.put({ log: "copy", cursor, offset: 1 });
+  const listTopics = async (): Promise<string[]> => {
+    const request = { groupId: "billing", topics: null };
+    const { topics } = await kafka.request(OFFSET_FETCH, 7, request);
+    return topics.map(({ name }) => name).sort();
+  };
+  assert.deepEqual(await listTopics(), ["copy", "orders"]);
+  assert.equal(await group.deleteOffset("copy"), 0);
+  assert.deepEqual(await listTopics(), ["orders"]);
   assert.equal(await group.fetch("copy"), -1);
 });

@@ -33,6 +33,10 @@ import {
   printLine,
   printNotice,
 } from "../../terminal/output.ts";
+import { describeUnfitSuccessors } from "./successors.ts";
+
+/** The timeout of the check of the other nodes, so that a slow one does not delay a stop. */
+const SUCCESSOR_TIMEOUT_MS = 2_000;
 
 /**
  * Creates the `proglog cluster transfer-leader` command, which transfers
@@ -114,6 +118,7 @@ export function drainCommand(): AnyCommand {
         drained: shouldApply && !end,
         leads: isStillLeader,
       };
+      if (!end) await warnOfSuccessors(options, nodeName);
       if (options.json) return printPlan(plan, { ...options, extraFields });
       if (!shouldApply) {
         return formatDrainPlan(plan, { nodeName, end }).forEach((line) =>
@@ -130,6 +135,26 @@ export function drainCommand(): AnyCommand {
         );
       }
     });
+}
+
+/** Prints a warning for each node that should not take over, if the cluster responds in time. */
+async function warnOfSuccessors(
+  options: ClientOptions,
+  drained: string,
+): Promise<void> {
+  const timeoutMs = Math.min(options.timeoutMs, SUCCESSOR_TIMEOUT_MS);
+  try {
+    const snapshot = await takeClusterSnapshot({
+      ...options,
+      timeoutMs,
+      isQuiet: true,
+    });
+    for (const text of describeUnfitSuccessors(snapshot, drained, Date.now())) {
+      printNotice(`warning: ${text}; see \`proglog doctor\``);
+    }
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+  }
 }
 
 /** Formats the dry run of a drain. The agent's plan is that of the stop that may follow. */

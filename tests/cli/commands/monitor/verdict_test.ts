@@ -4,6 +4,7 @@ import {
   isReady,
   isTestingArchive,
 } from "../../../../cli/commands/monitor/health.ts";
+import { describeUnfitSuccessors } from "../../../../cli/commands/cluster/successors.ts";
 import { findProblems } from "../../../../cli/commands/monitor/cluster_findings.ts";
 import { countSpareLeaders } from "../../../../cli/shared/node_problems.ts";
 import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
@@ -26,6 +27,7 @@ function judge(...fields: object[]) {
   });
   const cluster = { nodes, leader: "a", logs: [], failure: "" } as never;
   return {
+    cluster,
     findings: findProblems(cluster, NOW_MS),
     header: summarizeHealth(cluster, NOW_MS),
   };
@@ -169,4 +171,13 @@ Deno.test("findProblems() rounds the error of a clock to the nearest unit", () =
     const { findings } = judge(clock(0), clock(aheadMs), clock(0));
     assert.match(findings[0].problem, /^its clock is 45 d /);
   }
+});
+
+Deno.test("a drain warns of the other nodes that would do harm as the leader", () => {
+  const { cluster } = judge(clock(0), FOLLOWER, clock(DAY_MS, DAY_MS));
+  const warnings = describeUnfitSuccessors(cluster, "a", NOW_MS);
+  assert.equal(warnings.length, 2);
+  assert.match(warnings[0], /^b .* cannot use the archive/);
+  assert.match(warnings[1], /^c .* its clock is 24 h ahead/);
+  assert.equal(describeUnfitSuccessors(cluster, "b", NOW_MS).length, 1);
 });

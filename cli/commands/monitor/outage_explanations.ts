@@ -1,5 +1,6 @@
 /** Finds the outages of nodes in the log events of the other nodes. */
 import { formatDuration } from "../../../core/text/units.ts";
+import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import { MEMBER_FAILED, MEMBER_JOINED } from "./leaderless_periods.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 
@@ -25,7 +26,7 @@ export function explainOutages(
       Math.abs(timeMs - start.timeMs) <= ELECTION_WINDOW_MS
     );
   return findOutages(events).filter((outage) => !isNearElection(outage))
-    .map((outage) => describeOutage(outage, startedMs.get(outage.node)));
+    .map((outage) => describeOutage(outage, { events, startedMs }));
 }
 
 function findOutages(events: readonly TimelineEvent[]): Outage[] {
@@ -45,17 +46,43 @@ function findOutages(events: readonly TimelineEvent[]): Outage[] {
   return outages;
 }
 
-/** Describes an outage. `startedMs` is the start of the node's current process. */
-function describeOutage({ node, start, end }: Outage, startedMs = -Infinity) {
+/** Returns the cause of an outage, as far as the events and the start of the process show it. */
+function findCause(
+  { node, start, end }: Outage,
+  { events, startedMs }: Pick<Timeline, "events" | "startedMs">,
+): { readonly cause: string; readonly isCauseUnknown?: true } {
+  if (end !== undefined && events.some((it) => isReplacement(it, node, end))) {
+    return { cause: "it stopped, and returned with an empty data directory" };
+  }
+  const processMs = startedMs.get(node) ?? -Infinity;
   const wasRestarted = end !== undefined &&
-    startedMs >= start.timeMs - GOSSIP_DELAY_MS &&
-    startedMs <= end.timeMs + GOSSIP_DELAY_MS;
-  const cause = wasRestarted
+    processMs >= start.timeMs - GOSSIP_DELAY_MS &&
+    processMs <= end.timeMs + GOSSIP_DELAY_MS;
+  return wasRestarted
     ? { cause: "its process ended without a shutdown, and was started again" }
     : {
       cause: "its process, its machine or its network may have failed",
-      isCauseUnknown: true as const,
+      isCauseUnknown: true,
     };
+}
+
+/** Reports whether an event adds a second member with the name of a node, soon after its return. */
+function isReplacement(
+  { message, fields, timeMs }: TimelineEvent,
+  node: string,
+  returned: TimelineEvent,
+): boolean {
+  if (message !== LOG_MESSAGES.membersChanged) return false;
+  const members = String(fields["members"]).split(", ");
+  return Math.abs(timeMs - returned.timeMs) <= GOSSIP_DELAY_MS &&
+    members.includes(node) && members.includes(`${node} (learner)`);
+}
+
+function describeOutage(
+  outage: Outage,
+  timeline: Pick<Timeline, "events" | "startedMs">,
+) {
+  const { node, start, end } = outage;
   return {
     timeMs: start.timeMs,
     incident: end === undefined
@@ -63,7 +90,7 @@ function describeOutage({ node, start, end }: Outage, startedMs = -Infinity) {
       : `${node} was unreachable for ${
         formatDuration(end.timeMs - start.timeMs)
       }`,
-    ...cause,
+    ...findCause(outage, timeline),
     evidence: end === undefined ? [start] : [start, end],
   };
 }

@@ -504,6 +504,10 @@ Deno.test("explain() lists the outage of a follower once, and a clock that jumpe
     "a had a clock that jumped ahead: the clock is 45 d ahead of the expected time",
   ]);
   assert.match(describe(0)[0], /its process, its machine or its network/);
+
+  const joined = { timeMs: 62_000, node: "a", message: "members changed" };
+  events.push({ ...joined, fields: { members: "a, b, c (learner), c" } });
+  assert.match(describe(0)[0], /^c was .* returned with an empty data dir/);
 });
 
 const HANDOVER: readonly Line[] = [

@@ -1,5 +1,5 @@
 /** Parses and formats timestamps in the local time zone. */
-import { formatDuration } from "../../core/text/units.ts";
+import { formatElapsed } from "../../core/text/units.ts";
 import { checkDate } from "../../core/text/calendar.ts";
 import { type Parsed, parseDurationMs } from "./units.ts";
 
@@ -107,5 +107,5 @@ export function futureTimeError(ms: number): Parsed<never> {
 /** Formats the time since an event, or "-" if there was none. */
 export function formatAge(timeMs: number | undefined, nowMs: number): string {
   if (timeMs === undefined) return "-";
-  return `${formatDuration(Math.max(0, nowMs - timeMs))} ago`;
+  return formatElapsed(nowMs - timeMs);
 }

@@ -46,3 +46,13 @@ export function formatRoundedDuration(ms: number): string {
     SECOND_MS;
   return formatDuration(Math.round(ms / unitMs) * unitMs);
 }
+
+/**
+ * Formats the distance of a past event from the present, such as "3 min ago". An event
+ * that a wrong clock has put more than a minute into the future is "in 45 d".
+ */
+export function formatElapsed(elapsedMs: number): string {
+  return elapsedMs < -MINUTE_MS
+    ? `in ${formatRoundedDuration(-elapsedMs)}`
+    : `${formatDuration(Math.max(0, elapsedMs))} ago`;
+}

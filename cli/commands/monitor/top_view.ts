@@ -2,6 +2,7 @@
  * Renders the screen of `proglog cluster top`: the cluster, its nodes, the busiest logs
  * and the cursors with the most lag, fitted to the terminal.
  */
+import { formatAge } from "../../text/times.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { formatInteger } from "../../text/units.ts";
 import type { TerminalSize } from "../../../net/os/terminal.ts";
@@ -319,9 +320,7 @@ function formatLogRows(
     previous === undefined ? "..." : formatInteger(logRate(log.name)),
     formatInteger(log.nextOffset - log.lowestOffset),
     formatSize(log.sizeBytes),
-    log.appendedMs === undefined
-      ? "-"
-      : `${formatDuration(Math.max(nowMs - log.appendedMs, 0))} ago`,
+    formatAge(log.appendedMs, nowMs),
   ]);
 }
 

@@ -1,7 +1,11 @@
 /** The options and output formats that the subcommands of `proglog queues` share. */
 import { Buffer, isUtf8 } from "node:buffer";
 import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
-import { formatDuration, formatSize } from "../../../core/text/units.ts";
+import {
+  formatDuration,
+  formatElapsed,
+  formatSize,
+} from "../../../core/text/units.ts";
 import { Option } from "../../options/commander.ts";
 import { escapeInvisible } from "../../../core/names.ts";
 import type { JobInfo, LogInfo } from "../../../net/client/mod.ts";
@@ -89,14 +93,14 @@ export function formatJobTable(
 function formatJobTime(job: JobInfo, nowMs: number): string {
   const { state, dueMs = 0, appendTimeMs, finishedMs } = job;
   if (finishedMs !== undefined) {
-    return `finished ${formatDuration(Math.max(0, nowMs - finishedMs))} ago`;
+    return `finished ${formatElapsed(nowMs - finishedMs)}`;
   }
   if (dueMs > nowMs) return `due in ${formatDuration(dueMs - nowMs)}`;
-  const elapsed = formatDuration(
-    Math.max(0, nowMs - Math.max(dueMs, appendTimeMs)),
-  );
-  if (state === "dead") return `died ${elapsed} ago`;
-  return dueMs > 0 ? `due for ${elapsed}` : `added ${elapsed} ago`;
+  const elapsedMs = nowMs - Math.max(dueMs, appendTimeMs);
+  if (state === "dead") return `died ${formatElapsed(elapsedMs)}`;
+  return dueMs > 0
+    ? `due for ${formatDuration(Math.max(0, elapsedMs))}`
+    : `added ${formatElapsed(elapsedMs)}`;
 }
 
 function formatPreview(job: JobInfo): string {

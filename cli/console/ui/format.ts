@@ -3,6 +3,7 @@ import {
   formatDuration as formatLongDuration,
   formatSize,
 } from "../../../core/text/units.ts";
+import { MINUTE_MS } from "../../../core/timing/time.ts";
 
 /** Formats a rounded number with thousands separators. */
 export function formatCount(value: number): string {
@@ -63,6 +64,7 @@ const JUST_NOW_THRESHOLD_MS = 5_000;
 export function formatAge(timeMs: number): string {
   if (timeMs === 0) return "never";
   const ageMs = Date.now() - timeMs;
+  if (ageMs < -MINUTE_MS) return `in ${formatDuration(-ageMs)}`;
   return ageMs < JUST_NOW_THRESHOLD_MS ? "now" : `${formatDuration(ageMs)} ago`;
 }
 

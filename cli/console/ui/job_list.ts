@@ -2,6 +2,7 @@
  * A list of jobs. Each item shows the job's state and failure reason, and
  * expands to show its record, result and stack trace.
  */
+import { formatElapsed } from "../../../core/text/units.ts";
 import { useEffect, useState } from "preact/hooks";
 import { describePartition } from "../../../core/text/vocabulary.ts";
 import { formatJobState, getJob, type QueueName } from "./job_api.ts";
@@ -161,7 +162,9 @@ function describeJob(job: Job, locate: Locate, nowMs: number): string {
   const finishedMs = Number(job.finishedMs);
   const sinceMs = Math.max(dueMs, Number(job.appendTimeMs));
   const age = formatDuration(Math.max(0, nowMs - sinceMs));
-  let timeText = `${hasDied ? "died" : "added"} ${age} ago`;
+  let timeText = `${hasDied ? "died" : "added"} ${
+    formatElapsed(nowMs - sinceMs)
+  }`;
   if (finishedMs > 0) timeText = `finished ${formatAge(finishedMs)}`;
   else if (dueMs > nowMs) timeText = `due in ${formatDuration(dueMs - nowMs)}`;
   else if (dueMs > 0) timeText = `due for ${age}`;

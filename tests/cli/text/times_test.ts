@@ -5,7 +5,11 @@ import {
   parseSince,
   parseStartPosition,
 } from "../../../cli/commands/records/consume.ts";
-import { formatLocalTime, parseTime } from "../../../cli/text/times.ts";
+import {
+  formatAge,
+  formatLocalTime,
+  parseTime,
+} from "../../../cli/text/times.ts";
 import { parseBefore } from "../../../cli/commands/logs/trim.ts";
 
 const NOW = new Date(2026, 0, 31, 12, 30).getTime();
@@ -106,4 +110,9 @@ Deno.test("parseTime() rejects a local time that daylight saving time skips", as
     env,
   }).output();
   assert.equal(new TextDecoder().decode(stdout), "false,true,true,true\n");
+});
+
+Deno.test("formatAge() does not report a time far in the future as recent", () => {
+  const ages = [-34_000, 2_000, 45 * 86_400_000].map((ms) => formatAge(ms, 0));
+  assert.deepEqual(ages, ["34 s ago", "0 s ago", "in 45 d"]);
 });

@@ -39,7 +39,8 @@ records in total; in a reset of a group or a cursor, ten in each partition.
 
 Times without a zone are in this machine's time zone. The time of a record is
 when the leader appended it, by the leader's clock. A producer can add its own
-timestamp: --json prints it as timestamp_ms; --since and --until ignore it.
+timestamp: --json prints it as timestamp_ms; --since and --until ignore it,
+except for a time before the restore of a topic, which gets new append times.
 
   $ proglog consume --since 08:00 --until 08:30 --format '%t %v\\n'
   $ proglog doctor history --since 1h`,

@@ -47,17 +47,18 @@ import {
   withTopicWarning,
 } from "../../shared/topic_option.ts";
 import {
-  precedesTopic,
-  readRestoredLog,
-  readRestoredTopic,
-} from "./consume_restored.ts";
-import {
   followLogUntil,
   followTopicUntil,
   type WaitOptions,
 } from "./consume_until.ts";
 import { outputOption } from "./exec_output.ts";
 import { parseFormat } from "./record_format.ts";
+import {
+  findTimeLimit,
+  NO_TIME_LIMIT,
+  takeUntil,
+  type TimeLimit,
+} from "./time_limit.ts";
 import { RecordTable, SAFE_LINES } from "./record_table.ts";
 import {
   type HeaderFilter,
@@ -234,10 +235,10 @@ function cursorOptions() {
     .addOption(outputOption().conflicts("ackEvery"));
 }
 
-/** Creates the printer that the output options select, with a limit on append times. */
+/** Creates the printer that the output options select. */
 function createPrinter(
   command: ConsumeCommand,
-  untilMs: number = Infinity,
+  limit: TimeLimit = NO_TIME_LIMIT,
 ): Printer {
   const { count, key, header, to } = command.opts();
   return new Printer({
@@ -246,7 +247,7 @@ function createPrinter(
     countMax: to === undefined ? count ?? Infinity : Infinity,
     key: key === undefined ? undefined : new TextEncoder().encode(key),
     headers: header,
-    untilMs,
+    ...limit,
   });
 }
 
@@ -306,7 +307,7 @@ async function consume(command: ConsumeCommand): Promise<void> {
     : { start: "time", offset: sinceMs };
   const progress = options.follow ? undefined : createProgress(options);
   try {
-    const { log, topic, follow, consistency, until } = options;
+    const { log, topic, follow, consistency } = options;
     const reconnectTimeoutMs = readReconnectTimeoutMs(command);
     const range = {
       ...from,
@@ -322,18 +323,17 @@ async function consume(command: ConsumeCommand): Promise<void> {
       readsFromAddrs: consistency === "local",
     };
     await withClient(connection, async (client, onWarning) => {
-      const endsBeforeTopic = until !== undefined &&
-        await precedesTopic(client, topic ?? log, until);
-      const printer = createPrinter(
-        command,
-        endsBeforeTopic ? Infinity : until,
-      );
+      const limit = await findTimeLimit(client, topic ?? log, {
+        sinceMs: from.start === "time" ? Number(from.offset) : undefined,
+        untilMs: options.until,
+      });
+      const printer = createPrinter(command, limit);
       const translation = translate === undefined
         ? undefined
         : { command: translate, printer, shutdown };
       const task = {
         options,
-        endsBeforeTopic,
+        limit,
         range: { ...range, onWarning },
         printer,
         translation,
@@ -359,8 +359,7 @@ async function consume(command: ConsumeCommand): Promise<void> {
 /** The records to read without a cursor, and where to print them. */
 interface PrintTask {
   readonly options: ConsumeValues;
-  /** Whether --until precedes the topic, so that it selects only restored records. */
-  readonly endsBeforeTopic: boolean;
+  readonly limit: TimeLimit;
   readonly range: Omit<ConsumeRange, "onStart"> & WaitOptions;
   readonly printer: Printer;
   readonly translation: TranslateOptions | undefined;
@@ -369,10 +368,9 @@ interface PrintTask {
 
 async function printLog(
   client: ProglogClient,
-  { options, endsBeforeTopic, range, printer, translation, progress }:
+  { options: { log, key, until }, range, printer, translation, progress }:
     PrintTask,
 ): Promise<void> {
-  const { log, key, until } = options;
   const logRange = {
     ...range,
     log,
@@ -381,9 +379,8 @@ async function printLog(
     // ends the read, whatever its key.
     ...(key !== undefined && until === undefined && { key }),
   };
-  const readUntil = endsBeforeTopic ? readRestoredLog : followLogUntil;
-  const batches = until !== undefined && (range.follow || endsBeforeTopic)
-    ? readUntil(client, logRange, until)
+  const batches = range.follow && until !== undefined
+    ? followLogUntil(client, logRange, until)
     : client.consume(logRange);
   for await (const batch of batches) {
     const printedBefore = printer.printedCount;
@@ -397,15 +394,17 @@ async function printLog(
 
 async function printTopic(
   topic: TopicClient,
-  { options, endsBeforeTopic, range, printer, translation, progress }:
-    PrintTask,
+  { options, limit, range, printer, translation, progress }: PrintTask,
 ): Promise<void> {
   const { partition: partitions, until } = options;
   const topicRange = { ...range, ...(partitions && { partitions }) };
-  const readUntil = endsBeforeTopic ? readRestoredTopic : followTopicUntil;
-  const pages = until !== undefined && (range.follow || endsBeforeTopic)
-    ? readUntil(topic, topicRange, until)
+  const allPages = range.follow && until !== undefined
+    ? followTopicUntil(topic, topicRange, until)
     : topic.pages(topicRange);
+  const { untilMs } = limit;
+  const pages = untilMs === Infinity
+    ? allPages
+    : takeUntil(allPages, { topic, range: topicRange, untilMs });
   for await (const page of pages) {
     const printedBefore = printer.printedCount;
     const isFinished = translation

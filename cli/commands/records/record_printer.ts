@@ -8,6 +8,7 @@ import type { AppendTimes, ConsumeBatch } from "../../../net/client/mod.ts";
 import { escapeJson, writeOut } from "../../terminal/output.ts";
 import { type RecordFormatter, TOMBSTONE_TEXT } from "./record_format.ts";
 import { recordToJson } from "./record_json.ts";
+import { isBeyond } from "./time_limit.ts";
 
 /** Encoded records of a log, or of one partition of a topic. */
 export interface PrintableBatch extends Omit<ConsumeBatch, "nextOffset"> {
@@ -33,6 +34,8 @@ export interface PrintOptions {
   readonly headers?: readonly HeaderFilter[] | undefined;
   /** The latest append time to print, in Unix milliseconds. */
   readonly untilMs: number;
+  /** The latest timestamp to print. If it is finite, records without one are omitted. */
+  readonly timestampMaxMs?: number;
 }
 
 const NEWLINE = 10;
@@ -44,15 +47,18 @@ export class Printer {
   readonly #key: Uint8Array | undefined;
   readonly #headers: readonly HeaderFilter[] | undefined;
   readonly #untilMs: number;
+  readonly #timestampMaxMs: number;
   #remainingCount: number;
   #printedCount = 0;
 
-  constructor({ format, countMax, key, headers, untilMs }: PrintOptions) {
+  constructor(options: PrintOptions) {
+    const { format, countMax, key, headers, untilMs } = options;
     this.#format = format;
     this.#key = key;
     this.#headers = headers;
     this.#remainingCount = countMax;
     this.#untilMs = untilMs;
+    this.#timestampMaxMs = options.timestampMaxMs ?? Infinity;
   }
 
   /** The number of records printed so far. */
@@ -77,14 +83,13 @@ export class Printer {
   /** Reports whether the count limit is reached, or a batch is beyond the time limit. */
   isFinishedAt({ count, appendTimeMs }: PrintableBatch): boolean {
     return this.#remainingCount === 0 ||
-      (count > 0 && appendTimeMs > this.#untilMs);
+      (count > 0 && isBeyond(appendTimeMs, this.#untilMs));
   }
 
   /** Reports whether `print` would print the first record of a batch. */
   selectsFirst(batch: PrintableBatch): boolean {
     const cursor = new RecordCursor(batch.records);
-    return !this.isFinishedAt(batch) && cursor.next() &&
-      this.#matchesKey(cursor) && this.#matchesHeaders(cursor);
+    return !this.isFinishedAt(batch) && cursor.next() && this.#matches(cursor);
   }
 
   /** Prints a batch. Returns true once the count or time limit is reached. */
@@ -94,14 +99,10 @@ export class Printer {
     return this.#remainingCount === 0;
   }
 
-  /** Like `print`, for batches in the order of their times, with a single write. */
+  /** Prints batches within the time limit with a single write. Returns true at the count limit. */
   printAll(batches: readonly PrintableBatch[]): boolean {
-    const end = batches.findIndex((batch) =>
-      batch.appendTimeMs > this.#untilMs
-    );
-    const printed = end === -1 ? batches : batches.slice(0, end);
-    writeOut(concatBytes(printed.map((batch) => this.render(batch))));
-    return end !== -1 || this.#remainingCount === 0;
+    writeOut(concatBytes(batches.map((batch) => this.render(batch))));
+    return this.#remainingCount === 0;
   }
 
   /**
@@ -165,12 +166,22 @@ export class Printer {
   #advance(cursor: RecordCursor): number {
     if (this.#remainingCount === 0) return 0;
     for (let steps = 1; cursor.next(); steps++) {
-      if (!this.#matchesKey(cursor) || !this.#matchesHeaders(cursor)) continue;
+      if (!this.#matches(cursor)) continue;
       this.#remainingCount -= 1;
       this.#printedCount += 1;
       return steps;
     }
     return 0;
+  }
+
+  #matches(cursor: RecordCursor): boolean {
+    return this.#matchesKey(cursor) && this.#matchesHeaders(cursor) &&
+      this.#matchesTimestamp(cursor);
+  }
+
+  #matchesTimestamp(cursor: RecordCursor): boolean {
+    return this.#timestampMaxMs === Infinity ||
+      (!cursor.usesAppendTime && cursor.timestampMs <= this.#timestampMaxMs);
   }
 
   #matchesKey({ bytes, keyStart, keyEnd }: RecordCursor): boolean {

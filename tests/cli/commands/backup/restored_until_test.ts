@@ -48,3 +48,21 @@ Deno.test("consume --until selects the restored records that --since omits", asy
   ) assert.equal(await run(`consume ${options}`), expected, options);
   assert.equal(await run(`consume --topic pay --until ${c} -n 1`), "a1");
 });
+
+Deno.test("consume --until reads past a restored record with a later timestamp", async () => {
+  await using cluster = await TestCluster.start();
+  const run = (line: string) => cluster.run(line.split(" "));
+  await cluster.create("pay");
+  const records = [1_000, 9_000, 2_000].map((timestampMs) => (
+    { value: `${timestampMs}`, timestampMs }
+  ));
+  await cluster.client.produce(records, { log: "pay" });
+  await run(`backup take ${cluster.directory}/f`);
+  await run(`backup restore ${cluster.directory}/f --topic pay=copy`);
+  const { out, err } = await run(
+    "consume -t copy --until 1970-01-01T00:00:05Z",
+  );
+  assert.equal(out, "1000\n2000\n");
+  assert.match(err, /topic copy was restored at .* timestamps/);
+  assert.match((await run("consume -t copy --since 1h")).err, /timestamps/);
+});

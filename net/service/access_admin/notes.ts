@@ -2,6 +2,7 @@
  * The warnings about a change of access, and about the whole state. They come from the
  * code that decides requests, so they include roles, the leader's file and ownership.
  */
+import { parsePartition } from "../../../core/text/vocabulary.ts";
 import { getUseAction } from "../../../core/actions.ts";
 import {
   formatGrant,
@@ -49,6 +50,8 @@ const CHANGE_NOTES_MAX = 1_000;
 const STATE_NOTES_MAX = 20;
 /** Maximum number of line numbers or credentials in one note. */
 const NAMED_ITEMS_MAX = 10;
+/** Maximum number of resources that the notes of one grant name for one subject. */
+const SAMPLES_MAX = 5;
 /** The kinds of resources that have owners, each with the actions of an owner. */
 const OWNER_ACTIONS = [
   ["group", ["consume", "delete"]],
@@ -338,24 +341,37 @@ class Impact {
   }
 
   /**
-   * Yields the notes of each subject for the first selected resource that has any. It
-   * tries the existing resources, and then a name that stands for future ones.
+   * Yields the notes of each subject for the first existing resources that have any. If
+   * none has, it tries a name that stands for future ones.
    */
   *#scanSamples(
     selector: ResourceSelector,
     subjects: readonly string[],
     describe: (subject: string, resource: GrantQuery) => string[],
   ): Search<string> {
-    const pending = new Set(subjects);
+    // The number of resources with notes, for each subject that may get more notes.
+    const counts = new Map(subjects.map((subject) => [subject, 0]));
     for (const sample of scanSelected(this.#raftGroup, selector)) {
-      if (pending.size === 0) return;
+      if (counts.size === 0) return;
       yield;
       if (sample === undefined) continue;
-      for (const subject of pending) {
+      for (const [subject, count] of counts) {
         const notes = describe(subject, sample);
-        if (notes.length > 0) pending.delete(subject);
-        yield* notes.length > 0 ? notes : [undefined];
+        if (notes.length === 0) yield;
+        else if (count < SAMPLES_MAX) {
+          counts.set(subject, count + 1);
+          yield* notes;
+        } else {
+          counts.delete(subject);
+          yield `the same applies to ${
+            formatSubject(subject)
+          } for further resources`;
+        }
       }
+    }
+    for (const [subject, count] of counts) {
+      yield;
+      if (count === 0) yield* describe(subject, toSample(selector));
     }
   }
 
@@ -401,7 +417,7 @@ class Impact {
   }
 }
 
-/** Yields the existing resources that a selector selects, and then one that need not exist. */
+/** Yields the existing resources that a selector with a prefix selects. */
 function* scanSelected(
   raftGroup: RaftGroup,
   selector: ResourceSelector,
@@ -414,16 +430,23 @@ function* scanSelected(
         after: "",
       })
     ) {
-      yield found === undefined ? undefined : { kind, name: found };
+      const isTopic = found !== undefined &&
+        parsePartition(found).partition === 0;
+      yield isTopic ? { kind, name: found } : undefined;
     }
   } else if (isPrefix || log?.isPrefix) {
     for (const resource of scanOwned(raftGroup, kind)) {
       yield resource && selects(selector, resource) ? resource : undefined;
     }
   }
+}
+
+/** Returns a resource that a selector selects, and that need not exist. */
+function toSample(selector: ResourceSelector): GrantQuery {
+  const { kind, log } = selector;
   const toName = ({ name, isPrefix }: NamePattern): string =>
     isPrefix ? `${name}x` : name;
-  yield { kind, name: toName(selector), log: log && toName(log) };
+  return { kind, name: toName(selector), log: log && toName(log) };
 }
 
 function formatSubject(subject: string): string {

@@ -38,7 +38,7 @@ async function withCluster(test) {
       note.replace(/ on node \S+(?=:)/, "")
     );
   try {
-    await test({ call, change });
+    await test({ call, change, cluster });
   } finally {
     await cluster.stop();
   }
@@ -110,6 +110,32 @@ Deno.test("every denial reports what it breaks", () =>
       "alice loses consume:orders",
     ]);
     assert.deepEqual(await change(put(grant("deny alice produce:orders"))), []);
+  }));
+
+Deno.test("a change with a prefix names several resources, and says if there are more", () =>
+  withCluster(async ({ change, cluster }) => {
+    await change(put(grant("allow carol produce:t*")));
+    const denial = grant("deny carol produce:t*");
+    const listLosses = async (names: string[]) => {
+      for (const name of names) {
+        await cluster.settled(
+          cluster.leader.service.logs.create(callAs("bob"), {
+            name,
+            settings: { labels: {} },
+          }),
+        );
+      }
+      const notes = await change(put(denial));
+      await change(remove(denial));
+      return notes;
+    };
+    assert.deepEqual(await listLosses(["t1", "t1/1", "t2"]), [
+      "carol loses produce:t1",
+      "carol loses produce:t2",
+    ]);
+    const notes = await listLosses(["t3", "t4", "t5", "t6", "t7"]);
+    assert.equal(notes.length, 6);
+    assert.equal(notes[5], "the same applies to carol for further resources");
   }));
 
 Deno.test("a grant and the state name the owner of a granted name, and imported lines", () =>

@@ -88,7 +88,7 @@ testWith(MINIO, "S3Store works with MinIO", async (context) => {
     async () => {
       using impatient = open({ options: { stallTimeoutMs: 50 } });
       using patient = open({});
-      minio.freeze();
+      await minio.freeze();
       const put = patient.put("frozen", patternBytes(10));
       try {
         await assert.rejects(impatient.get("a"), {

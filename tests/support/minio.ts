@@ -1,4 +1,5 @@
 /** Runs a MinIO server on loopback, with one empty bucket. */
+import { until } from "../e2e/support/process.ts";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
@@ -39,7 +40,7 @@ export interface Minio extends AsyncDisposable {
   /** Sends a signed request, such as `PUT /bucket?versioning`. */
   request(method: string, path: string, body?: string): Promise<Response>;
   /** Suspends the server, so that its connections stall. */
-  freeze(): void;
+  freeze(): Promise<void>;
   /** Resumes a frozen server. */
   thaw(): void;
   /** Kills the server and removes its data. */
@@ -102,7 +103,11 @@ export async function startMinio(
       }).sign();
       return await fetch(url, { method, headers, body: body ?? null });
     },
-    freeze: () => child.kill("SIGSTOP"),
+    freeze: async () => {
+      child.kill("SIGSTOP");
+      // The signal is asynchronous, so a thread could still answer a request.
+      await until("MinIO is stopped", () => isStopped(child.pid));
+    },
     thaw: () => child.kill("SIGCONT"),
     stop,
     [Symbol.asyncDispose]: stop,
@@ -129,4 +134,12 @@ async function createBucket(minio: Minio): Promise<string> {
   } catch (error) {
     return String(error);
   }
+}
+
+/** Reports whether a signal has stopped all threads of a process. */
+function isStopped(pid: number): boolean {
+  const tasks = `/proc/${pid}/task`;
+  return [...Deno.readDirSync(tasks)].every(({ name }) =>
+    /\) T /.test(Deno.readTextFileSync(`${tasks}/${name}/stat`))
+  );
 }

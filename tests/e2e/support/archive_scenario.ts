@@ -207,7 +207,7 @@ class Scenario {
     const { archive: { minio }, diskBytes, freezeMs } = this.#options;
     if (minio === undefined) return await load();
     await this.#untilPacked();
-    minio.freeze();
+    await minio.freeze();
     await this.#append(client, diskBytes / 20);
     await Promise.all([load(), sleep(freezeMs).then(minio.thaw)]);
   }

@@ -542,13 +542,16 @@ function* describeDeadJobs(
   for (const [queue, jobs] of ended ?? []) {
     const title = describeNamedQueue({ log: log.name, queue: queue.name });
     const dead = jobs.filter(({ state }) => state === "dead");
-    if (dead.length > 0 && findLetterLogId(contents, queue) === undefined) {
-      yield `${title}: the backup lacks the topic of its dead jobs, so discarded jobs are restored as dead, and dead jobs without a record are omitted`;
-      continue;
+    const lacksLetters = findLetterLogId(contents, queue) === undefined;
+    if (dead.length > 0 && lacksLetters) {
+      yield `${title}: the backup lacks the topic of its dead jobs, so discarded jobs are restored as dead`;
     }
     const count = dead.filter((job) => !isRestorable(job, queue, range)).length;
     if (count === 0) continue;
-    yield `${title}: --topic omits ${count} of its dead jobs; their copies are in the backup's topic of dead jobs`;
+    const remedy = lacksLetters
+      ? "only a state from before the deletion of that topic has them"
+      : "their copies are in the backup's topic of dead jobs";
+    yield `${title}: --topic omits ${count} of its dead jobs; ${remedy}`;
   }
 }
 

@@ -417,9 +417,10 @@ async function completeLogs(
   // Kafka clients wait for partition 0, so it comes last.
   for (const selection of selections.toReversed()) {
     const { log, name } = selection;
+    const endOffset = endOffsets.get(log.id) ?? getStartOffset(log);
     const labels = {
       [positionLabel(toSourceId(contents, log))]: "",
-      ...labelOrigin(options, selection, endOffsets.get(log.id)),
+      ...labelOrigin(options, selection, endOffset || undefined),
     };
     const altered = await client.logs.alter(name, { labels });
     if (altered.log.labels[PAUSE_LABEL] === CONFIRMED) paused.unshift(name);
@@ -438,7 +439,7 @@ function labelOrigin(
   endOffset: number | undefined,
 ): Record<string, string> {
   if (status === undefined) return {};
-  // An empty log has the label only as the mark of `markFilled`.
+  // A log that never had a record has the label only as the mark of `markFilled`.
   if (endOffset === undefined) return { [ORIGIN_LABEL]: "" };
   const isSuccessor = status.clusterId === head.clusterId && name === log.name;
   const firstLogId = sections.topics.findByLog(log.id)?.topic.logIds[0] ??

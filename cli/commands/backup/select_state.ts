@@ -7,6 +7,7 @@ import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts
 import { SUPPORTED_LEVEL } from "../../../core/cluster/features/feature_levels.ts";
 import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
+import { findDeadLetterLog } from "../../../core/cluster/queues/dead_letter_log.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -28,7 +29,7 @@ import { formatRecordCount } from "../../text/units.ts";
 /** The longest wait for the archive to catch up: three times the default interval of uploads. */
 const CATCH_UP_MS_MAX = 30_000;
 const POLL_INTERVAL_MS = 500;
-/** The number of restore points that are searched for an earlier topic of the same name. */
+/** The number of restore points that are searched for a topic that was deleted earlier. */
 const EARLIER_POINTS_MAX = 4;
 
 /**
@@ -43,12 +44,13 @@ export async function readDeletedState(
   const liveIds = await findLiveIds(client, names);
   if (client.clusterId !== options.clusterId) liveIds.clear();
   else await waitForArchive(options, await requireProgress(client));
-  const state = await findState(names, liveIds, options);
+  const last = await findState(names, liveIds, options);
   if (names.length > 1) {
     for (const name of names) {
-      checkSameProgress(name, state, await findState([name], liveIds, options));
+      checkSameProgress(name, last, await findState([name], liveIds, options));
     }
   }
+  const state = await includeDeadJobs(last, names, options);
   for (const name of names) await checkUnambiguous(state, name, options);
   const deleted = names.filter((name) =>
     !liveIds.has(state.sections.logs.findId(name)!)
@@ -85,6 +87,54 @@ async function findState(
       : undefined);
   if (state === undefined) throw notArchivedError(names);
   return state;
+}
+
+/**
+ * Resolves to a slightly earlier state if it has the same topics with the same progress,
+ * and also their dead-job topics. One command may have deleted those first.
+ */
+async function includeDeadJobs(
+  state: ArchivedState,
+  names: readonly string[],
+  options: RestoreReadOptions,
+): Promise<ArchivedState> {
+  const { logs, queues } = state.sections;
+  const lacking = names.flatMap((name) => listPartitions(state, name))
+    .filter(({ id, name }) =>
+      findDeadLetterLog(logs, name) === undefined &&
+      queues.listByLog(id).some(({ deadLetterCount }) => deadLetterCount > 0)
+    );
+  if (lacking.length === 0) return state;
+  const earlier = await findRecentState(
+    ({ logs }) =>
+      names.every((name) =>
+        logs.findId(name) === state.sections.logs.findId(name)
+      ) && lacking.every(({ name }) => findDeadLetterLog(logs, name)),
+    { ...options, index: state.lastIndex, pointsMax: EARLIER_POINTS_MAX },
+  );
+  const isUnchanged = earlier !== undefined &&
+    names.every((name) =>
+      summarizeProgress(earlier, name) === summarizeProgress(state, name)
+    );
+  return isUnchanged ? earlier : state;
+}
+
+/** Like `findLastState`, from an entry. A state that cannot be restored counts as none. */
+function findRecentState(
+  isWanted: (sections: Sections) => boolean,
+  { index, pointsMax, ...options }: RestoreReadOptions & {
+    readonly index: number;
+    readonly pointsMax: number;
+  },
+): Promise<ArchivedState | undefined> {
+  const target = { kind: "entry", index } as const;
+  return findLastState(isWanted, { ...options, target }, pointsMax)
+    .catch((error) => {
+      const isUnrestorable = isProglogError(error) &&
+        `${error.details.kind}`.startsWith("restore_");
+      if (!isUnrestorable) throw error;
+      return undefined;
+    });
 }
 
 /**
@@ -156,17 +206,7 @@ async function checkUnambiguous(
   name: string,
   options: RestoreReadOptions,
 ): Promise<void> {
-  const earlier = await findEarlierState(state, name, options).catch(
-    (error) => {
-      // A state that the archive can no longer restore is no alternative.
-      if (
-        !isProglogError(error) ||
-        !`${error.details.kind}`.startsWith("restore_")
-      ) {
-        throw error;
-      }
-    },
-  );
+  const earlier = await findEarlierState(state, name, options);
   if (earlier === undefined || isFullyRestored(name, { earlier, state })) {
     return;
   }
@@ -188,7 +228,8 @@ async function findEarlierState(
   name: string,
   options: RestoreReadOptions,
 ): Promise<ArchivedState | undefined> {
-  const { id, labels } = listPartitions(state, name)[0]!;
+  const partitions = listPartitions(state, name);
+  const { id } = partitions[0]!;
   const hasName = ({ logs }: Sections): boolean => logs.findId(name) === id;
   const hasOther = ({ logs }: Sections): boolean => {
     const other = logs.findId(name);
@@ -196,12 +237,12 @@ async function findEarlierState(
       !isBeingRestored(logs.settings(other)!);
   };
   const index = await findFirstPoint(hasName, state, options);
-  return await findLastState(
-    hasOther,
-    { ...options, target: { kind: "entry", index } },
-    // The original of a restored topic may have been deleted long before.
-    labels.has(LOG_SETTINGS.restoredFrom.label) ? Infinity : EARLIER_POINTS_MAX,
-  );
+  // The original of a restored topic may have been deleted long before.
+  const pointsMax =
+    partitions.some(({ labels }) => labels.has(LOG_SETTINGS.restoredFrom.label))
+      ? Infinity
+      : EARLIER_POINTS_MAX;
+  return await findRecentState(hasOther, { ...options, index, pointsMax });
 }
 
 /** Reports whether the topic in `state` was restored from all records of the one in `earlier`. */

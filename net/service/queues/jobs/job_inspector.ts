@@ -453,12 +453,18 @@ export class JobInspector {
       job = addFailures(job, entries);
       if (epoch === ending) return job;
     }
-    if (ending !== "unknown") {
+    // A restored queue starts at the first record, whatever became of the earlier jobs.
+    const origin = findOrigin(raftGroup.replica, queue.logId);
+    const precedesRestore = !job.record && offset < (origin?.endOffset ?? 0);
+    if (ending !== "unknown" && !precedesRestore) {
       return { ...job, isCanceled: true, reason: SKIPPED_REASON };
     }
+    const cause = precedesRestore
+      ? "its record was deleted, and its topic has been restored"
+      : "the queue was reset while too many jobs were waiting";
     throw new ProglogError(
       "not_found",
-      `Cannot tell whether job ${offset} has run: the queue was reset while too many jobs were waiting`,
+      `Cannot tell whether job ${offset} has run: ${cause}`,
       { details: { offset, ...this.#registered && { kind: "unknown_job" } } },
     );
   }

@@ -383,6 +383,23 @@ Deno.test("restore URL --topic finds the earlier topic of a name without its cre
   });
 });
 
+Deno.test("restore URL --topic finds the dead jobs whose topic was deleted first", async () => {
+  await using cluster = await TestCluster.start();
+  const url = await enableArchive(cluster);
+  await waitForArchive(cluster, url);
+  await run(cluster, "topics create mail");
+  await run(cluster, "queues set mail --max-attempts 1");
+  const queue = cluster.client.queue("mail");
+  const worker = queue.work(() => Promise.reject(new Error("no")));
+  await queue.add("x", { id: "a" });
+  await queue.waitFor("a").catch(() => undefined);
+  await worker.close();
+  await run(cluster, "topics trim mail --before latest --yes");
+  await run(cluster, "topics delete mail.dead mail --yes");
+  await run(cluster, `backup restore ${url} --topic mail`);
+  assert.match(await run(cluster, "queues show mail --id a"), /state +dead/);
+});
+
 Deno.test("restore URL --topic omits aborted, open and superseded records", async () => {
   await using cluster = await TestCluster.start({
     kafkaAddress: KAFKA_LOOPBACK,

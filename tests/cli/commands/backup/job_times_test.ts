@@ -51,3 +51,22 @@ Deno.test("queues show does not report the time of a restore as that of an addit
     assert.deepEqual(details.match(/^(added|restored)/gm), [label], job);
   }
 });
+
+Deno.test("queues show does not report a job that a restore has omitted as canceled", async () => {
+  await using cluster = await TestCluster.start();
+  const queue = cluster.client.queue("mail");
+  await run(cluster, "topics create mail");
+  await run(cluster, "queues set mail --max-attempts 1");
+  const worker = queue.work(() => Promise.reject(new Error("no")));
+  await queue.add("x", { id: "a" });
+  await queue.waitFor("a").catch(() => undefined);
+  await worker.close();
+  await run(cluster, "topics trim mail --before latest --yes");
+  await run(cluster, "topics delete mail.dead --yes");
+  const file = `${cluster.directory}/f`;
+  await run(cluster, `backup ${file}`);
+  const restore = ["backup", "restore", file, "--topic", "mail=copy"];
+  assert.match((await cluster.run(restore)).err, /omits 1 of its dead jobs/);
+  const { out, err } = await cluster.run("queues show copy --id a".split(" "));
+  assert.match(out + err, /Cannot tell whether job "a" has run/);
+});

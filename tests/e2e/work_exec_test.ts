@@ -129,6 +129,14 @@ Deno.test("work --store-result stores the output, and fails a job whose output i
     await worker.stop();
   }));
 
+Deno.test("work --store-result says that it creates a missing topic", () =>
+  withJobs(["true"], async ({ work, client }) => {
+    await client.logs.delete("jobs");
+    await using worker = work("sh", ["--store-result"]);
+    await worker.untilPrinted(/creating topic jobs, which does not exist/);
+    await worker.stop();
+  }));
+
 Deno.test("work treats status 127 after an earlier success as a failed job, unless the program no longer exists", () =>
   withJobs(
     ["true", "exit 127", "rm job.sh", "true"],

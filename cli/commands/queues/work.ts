@@ -2,6 +2,7 @@
  * `proglog work`: a worker that runs a command for each job of a log or a topic. With
  * --requeue, it retries the dead jobs instead (see requeue.ts).
  */
+import { isProglogError } from "../../../core/errors.ts";
 import {
   addOptions,
   type AnyCommand,
@@ -95,7 +96,7 @@ Signals:
   }).argument("[queue-topic]", "topic of the jobs, if it has one partition");
   const storeResult = new Option(
     "--store-result",
-    "store the stdout of a successful command, up to 256 KiB, as the job's result (see proglog queues show)",
+    "store the stdout of a successful command, up to 256 KiB, as the job's result (see proglog queues show); creates a missing topic",
   ).conflicts(["requeue", "to", "partition"]);
   const fallback = repeatableOption(
     "--fallback <name>",
@@ -214,7 +215,10 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
   // This fails on an older agent, which would drop the results.
   if (storesResults) {
     for (const topic of [source.name, ...fallbackTopics]) {
-      await prepare(({ queues }) => queues.open({ topic, queue }));
+      await prepare(async (client) => {
+        await warnIfMissing(client, topic);
+        await client.queues.open({ topic, queue });
+      });
     }
   }
   if (shutdown.stop.aborted) return;
@@ -254,6 +258,23 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
     await runner.waitUntilIdle();
   }
   runner.failure.throwIfAborted();
+}
+
+/** Prints a notice if a topic is missing. Only `--store-result` then creates it. */
+async function warnIfMissing(
+  client: ProglogClient,
+  topic: string,
+): Promise<void> {
+  try {
+    await client.logs.describe(topic);
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    // The next request reports any other failure.
+    if (error.code !== "not_found") return;
+    printNotice(
+      `creating topic ${topic}, which does not exist. If it was deleted by mistake, stop this worker, and delete the new topic before you restore the old one`,
+    );
+  }
 }
 
 function parseLease(text: string): Parsed<number> {

@@ -6,14 +6,12 @@ import { Catalog, listBackup } from "../../../core/archive/catalog.ts";
 import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts";
 import { SUPPORTED_LEVEL } from "../../../core/cluster/features/feature_levels.ts";
 import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";
-import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import { findDeadLetterLog } from "../../../core/cluster/queues/dead_letter_log.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import {
   type ArchivedState,
-  findFirstPoint,
   findLastState,
   readArchivedState,
 } from "../../../core/node/archived_state.ts";
@@ -22,15 +20,18 @@ import { formatCommand } from "../../text/command_line.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { findLog } from "../copy/copy_side.ts";
-import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
+import {
+  checkUnambiguous,
+  EARLIER_POINTS_MAX,
+  findRecentState,
+  listPartitions,
+} from "./earlier_topics.ts";
 import { formatIsoTime } from "../../../core/text/iso_time.ts";
 import { formatRecordCount } from "../../text/units.ts";
 
 /** The longest wait for the archive to catch up: three times the default interval of uploads. */
 const CATCH_UP_MS_MAX = 30_000;
 const POLL_INTERVAL_MS = 500;
-/** The number of restore points that are searched for a topic that was deleted earlier. */
-const EARLIER_POINTS_MAX = 4;
 
 /**
  * Resolves to the last state with the topics that were deleted under these names, or else
@@ -119,24 +120,6 @@ async function includeDeadJobs(
   return isUnchanged ? earlier : state;
 }
 
-/** Like `findLastState`, from an entry. A state that cannot be restored counts as none. */
-function findRecentState(
-  isWanted: (sections: Sections) => boolean,
-  { index, pointsMax, ...options }: RestoreReadOptions & {
-    readonly index: number;
-    readonly pointsMax: number;
-  },
-): Promise<ArchivedState | undefined> {
-  const target = { kind: "entry", index } as const;
-  return findLastState(isWanted, { ...options, target }, pointsMax)
-    .catch((error) => {
-      const isUnrestorable = isProglogError(error) &&
-        `${error.details.kind}`.startsWith("restore_");
-      if (!isUnrestorable) throw error;
-      return undefined;
-    });
-}
-
 /**
  * Throws if a topic has changed between the last state with all named topics, from which
  * they would be restored together, and its own last state.
@@ -195,90 +178,6 @@ async function settleDeleted(
       formatCommand("cluster transactions abort", [openId])
     }\``,
   );
-}
-
-/**
- * Throws if another topic of the same name was deleted shortly before, unless the later one
- * has all its records. The later one may be a replacement, or the restore of an old state.
- */
-async function checkUnambiguous(
-  state: ArchivedState,
-  name: string,
-  options: RestoreReadOptions,
-): Promise<void> {
-  const earlier = await findEarlierState(state, name, options);
-  if (earlier === undefined || isFullyRestored(name, { earlier, state })) {
-    return;
-  }
-  const choices = [earlier, state].map((it) => describeChoice(it, name));
-  throw new ProglogError(
-    "invalid_argument",
-    `Cannot restore ${quoteName(name)}: two topics have had this name. Pass ${
-      choices.join(", or ")
-    }`,
-  );
-}
-
-/**
- * Resolves to the last state in which another topic had a name, shortly before the topic
- * in `state` got it. It goes by entries, because a clock may have been wrong.
- */
-async function findEarlierState(
-  state: ArchivedState,
-  name: string,
-  options: RestoreReadOptions,
-): Promise<ArchivedState | undefined> {
-  const partitions = listPartitions(state, name);
-  const { id } = partitions[0]!;
-  const hasName = ({ logs }: Sections): boolean => logs.findId(name) === id;
-  const hasOther = ({ logs }: Sections): boolean => {
-    const other = logs.findId(name);
-    return other !== undefined && other !== id &&
-      !isBeingRestored(logs.settings(other)!);
-  };
-  const index = await findFirstPoint(hasName, state, options);
-  // The original of a restored topic may have been deleted long before.
-  const pointsMax =
-    partitions.some(({ labels }) => labels.has(LOG_SETTINGS.restoredFrom.label))
-      ? Infinity
-      : EARLIER_POINTS_MAX;
-  return await findRecentState(hasOther, { ...options, index, pointsMax });
-}
-
-/** Reports whether the topic in `state` was restored from all records of the one in `earlier`. */
-function isFullyRestored(
-  name: string,
-  { earlier, state }: Record<"earlier" | "state", ArchivedState>,
-): boolean {
-  const originals = listPartitions(earlier, name);
-  const copies = listPartitions(state, name);
-  const origins = copies.map(({ labels }) =>
-    labels.get(LOG_SETTINGS.restoredFrom.label)
-  );
-  return originals.every(({ startOffset, nextOffset }, partition) =>
-    startOffset === nextOffset ||
-    origins[partition] === `${originals[0]!.id} ${nextOffset}`
-  );
-}
-
-/** Returns the logs of a topic that a state has, in the order of its partitions. */
-function listPartitions(
-  { sections: { logs, topics } }: ArchivedState,
-  name: string,
-): LogState[] {
-  return topics.findByLog(logs.findId(name)!)!.topic.logIds.map((id) =>
-    logs.get(id)!
-  );
-}
-
-/** Describes the option that selects a state, and the topic in that state. */
-function describeChoice(state: ArchivedState, name: string): string {
-  const { lastIndex, timeMs } = state;
-  const count = listPartitions(state, name)
-    .reduce((sum, log) => sum + log.nextOffset - log.startOffset, 0);
-  return `--to-entry ${lastIndex} for the one with ${
-    formatRecordCount(count)
-  } at ${formatIsoTime(timeMs)}`;
 }
 
 function notArchivedError(names: readonly string[]): ProglogError {

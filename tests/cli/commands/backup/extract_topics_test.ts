@@ -246,8 +246,9 @@ Deno.test("restore URL --topic selects the topic of a name that was deleted last
 
   await run(cluster, "topics delete pay --yes");
   const err = await fail(cluster, `${restore} pay`);
-  const [, index] = /two topics .* --to-entry (\d+) for the one with 2 records/
-    .exec(err);
+  const [, index] =
+    /several topics .* --to-entry (\d+) for the one with 2 records/
+      .exec(err);
   await run(cluster, `${restore} pay --to-entry ${index}`);
   assert.deepEqual(await read(cluster, "pay"), ["0 old", "1 new"]);
 });
@@ -398,6 +399,18 @@ Deno.test("restore URL --topic finds the dead jobs whose topic was deleted first
   await run(cluster, "topics delete mail.dead mail --yes");
   await run(cluster, `backup restore ${url} --topic mail`);
   assert.match(await run(cluster, "queues show mail --id a"), /state +dead/);
+});
+
+Deno.test("restore URL --topic offers every recent topic of a name that has its own records", async () => {
+  await using cluster = await TestCluster.start();
+  const url = await enableArchive(cluster);
+  await waitForArchive(cluster, url);
+  for (const values of [["a", "b", "c"], [], ["d", "e"], [], ["f"]]) {
+    await cluster.create("pay", ...values);
+    await run(cluster, "topics delete pay --yes");
+  }
+  const err = await fail(cluster, `backup restore ${url} --topic pay`);
+  assert.deepEqual(err.match(/(?<=with )\d+(?= record)/g), ["3", "2", "1"]);
 });
 
 Deno.test("restore URL --topic omits aborted, open and superseded records", async () => {

@@ -1,0 +1,129 @@
+/** Searches an archive for the earlier topics of a name, one of which a restore may mean. */
+import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts";
+import type { LogState } from "../../../core/cluster/logs/logs.ts";
+import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
+import type { Sections } from "../../../core/cluster/sections.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { quoteName } from "../../../core/names.ts";
+import {
+  type ArchivedState,
+  findFirstPoint,
+  findLastState,
+} from "../../../core/node/archived_state.ts";
+import { formatIsoTime } from "../../../core/text/iso_time.ts";
+import { formatRecordCount } from "../../text/units.ts";
+
+/** The number of restore points that are searched for a topic that was deleted earlier. */
+export const EARLIER_POINTS_MAX = 4;
+/** Maximum number of topics of one name that an error offers. */
+const CHOICES_MAX = 10;
+
+/**
+ * Throws if other topics of the same name were deleted shortly before, unless later ones
+ * have all their records. A later one may be a replacement, or the restore of an old state.
+ */
+export async function checkUnambiguous(
+  state: ArchivedState,
+  name: string,
+  options: RestoreReadOptions,
+): Promise<void> {
+  const choices = [describeChoice(state, name)];
+  const successors = [listPartitions(state, name)];
+  let earlier = await findEarlierState(state, name, options);
+  while (earlier !== undefined && choices.length < CHOICES_MAX) {
+    const originals = listPartitions(earlier, name);
+    if (!successors.some((copies) => hasAllRecords(copies, originals))) {
+      choices.unshift(describeChoice(earlier, name));
+    }
+    successors.push(originals);
+    earlier = await findEarlierState(earlier, name, options);
+  }
+  if (choices.length === 1) return;
+  const rest = earlier === undefined ? "" : ", or --to for an even earlier one";
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot restore ${
+      quoteName(name)
+    }: several topics have had this name. Pass ${choices.join(", or ")}${rest}`,
+  );
+}
+
+/**
+ * Resolves to the last state in which another topic had a name, shortly before the topic
+ * in `state` got it. It goes by entries, because a clock may have been wrong.
+ */
+async function findEarlierState(
+  state: ArchivedState,
+  name: string,
+  options: RestoreReadOptions,
+): Promise<ArchivedState | undefined> {
+  const partitions = listPartitions(state, name);
+  const { id } = partitions[0]!;
+  const hasName = ({ logs }: Sections): boolean => logs.findId(name) === id;
+  const hasOther = ({ logs }: Sections): boolean => {
+    const other = logs.findId(name);
+    return other !== undefined && other !== id &&
+      !isBeingRestored(logs.settings(other)!);
+  };
+  const index = await findFirstPoint(hasName, state, options);
+  // The original of a restored topic may have been deleted long before.
+  const pointsMax =
+    partitions.some(({ labels }) => labels.has(LOG_SETTINGS.restoredFrom.label))
+      ? Infinity
+      : EARLIER_POINTS_MAX;
+  return await findRecentState(hasOther, { ...options, index, pointsMax });
+}
+
+/** Reports whether the partitions of a topic were restored from all records of another. */
+function hasAllRecords(
+  copies: readonly LogState[],
+  originals: readonly LogState[],
+): boolean {
+  const origins = copies.map(({ labels }) =>
+    labels.get(LOG_SETTINGS.restoredFrom.label)
+  );
+  return originals.every(({ nextOffset }, partition) =>
+    // A partition without records may still have waiting jobs, unless it never had any.
+    nextOffset === 0 ||
+    origins[partition] === `${originals[0]!.id} ${nextOffset}`
+  );
+}
+
+/** Describes the option that selects a state, and the topic in that state. */
+function describeChoice(state: ArchivedState, name: string): string {
+  const { lastIndex, timeMs } = state;
+  const count = listPartitions(state, name)
+    .reduce((sum, log) => sum + log.nextOffset - log.startOffset, 0);
+  return `--to-entry ${lastIndex} for the one with ${
+    formatRecordCount(count)
+  } at ${formatIsoTime(timeMs)}`;
+}
+
+/** Like `findLastState`, from an entry. A state that cannot be restored counts as none. */
+export function findRecentState(
+  isWanted: (sections: Sections) => boolean,
+  { index, pointsMax, ...options }: RestoreReadOptions & {
+    readonly index: number;
+    readonly pointsMax: number;
+  },
+): Promise<ArchivedState | undefined> {
+  const target = { kind: "entry", index } as const;
+  return findLastState(isWanted, { ...options, target }, pointsMax)
+    .catch((error) => {
+      const isUnrestorable = isProglogError(error) &&
+        `${error.details.kind}`.startsWith("restore_");
+      if (!isUnrestorable) throw error;
+      return undefined;
+    });
+}
+
+/** Returns the logs of a topic that a state has, in the order of its partitions. */
+export function listPartitions(
+  { sections: { logs, topics } }: ArchivedState,
+  name: string,
+): LogState[] {
+  return topics.findByLog(logs.findId(name)!)!.topic.logIds.map((id) =>
+    logs.get(id)!
+  );
+}

@@ -1,12 +1,16 @@
-/** Finds the requests in the nodes' log events that delete or trim a topic, or set a schedule. */
+/** Finds the requests in the nodes' log events that delete records, set a schedule or withdraw access. */
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import {
   describePartition,
   parsePartition,
 } from "../../../core/text/vocabulary.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
+import { formatNames } from "../../text/names.ts";
 import type { Explanation } from "./explanation.ts";
 import type { TimelineEvent } from "./timeline.ts";
+
+/** Matches a change in an audit line that withdraws access. */
+const WITHDRAWAL = /^(removed (?!deny )|created deny )/;
 
 /** Returns an explanation for each deleted topic, which names the user who deleted it. */
 export function explainDeletions(
@@ -61,6 +65,22 @@ export function explainSchedules(
       const { id, topic } = event.fields;
       return attribute(event, `schedule ${id} of topic ${topic} was set`);
     });
+}
+
+/** Returns an explanation for each request that has removed an entry of access or added a denial. */
+export function explainWithdrawals(
+  events: readonly TimelineEvent[],
+): Explanation[] {
+  return findCalls(events, ["Access.Change"]).flatMap((event) => {
+    const changes = [event.fields["changes"]].flat().map(String).filter((
+      change,
+    ) => WITHDRAWAL.test(change));
+    if (changes.length === 0) return [];
+    return attribute(
+      event,
+      `access was withdrawn (${formatNames(changes, changes.length)})`,
+    );
+  });
 }
 
 /** Returns the successful calls of some methods, as the audit log names them. */

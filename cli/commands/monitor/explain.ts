@@ -22,7 +22,11 @@ import { readTimeline, type TimelineEvent } from "./timeline.ts";
 import { parseDurationMs } from "../../text/units.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { formatLocalTime } from "../../text/times.ts";
-import { explainSchedules, explainTrims } from "./change_explanations.ts";
+import {
+  explainSchedules,
+  explainTrims,
+  explainWithdrawals,
+} from "./change_explanations.ts";
 
 /** Creates the `proglog doctor history` command. */
 export function historyCommand(): AnyCommand {
@@ -93,6 +97,7 @@ async function buildReport(
       ...explain(timeline).filter(isRecent),
       ...explainTrims(timeline.events.filter(isRecent)),
       ...explainSchedules(timeline.events).filter(isRecent),
+      ...explainWithdrawals(timeline.events).filter(isRecent),
       ...explainPossibleLoss(snapshot, Date.now()),
     ].sort((a, b) => a.timeMs - b.timeMs),
     events: timeline.events.filter(isRecent),

@@ -21,3 +21,16 @@ Deno.test("doctor history names the user who trimmed a topic or a partition", ()
     );
     assert.doesNotMatch(history, /kept/);
   }));
+
+Deno.test("doctor history lists the changes that withdraw access", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("access grant shop consume:orders", /added/);
+    await expect("access revoke shop consume:orders --yes", /removed/);
+    await expect("access deny shop produce:orders --yes", /added/);
+    const history = await expect(
+      "doctor history",
+      /withdrawn \(removed allow shop consume:orders\)\n +because root/,
+    );
+    assert.match(history, /withdrawn \(created deny shop produce:orders\)/);
+    assert.doesNotMatch(history, /created allow/);
+  }));

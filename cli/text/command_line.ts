@@ -10,10 +10,12 @@ export { quoteForShell };
 export function formatCommand(
   command: string,
   operands: readonly string[],
-  options: Readonly<Record<string, string>> = {},
+  options: Readonly<Record<string, string | true>> = {},
 ): string {
   const flags = Object.entries(options).map(([name, value]) =>
-    `--${name}${value.startsWith("-") ? "=" : " "}${quoteForShell(value)}`
+    value === true
+      ? `--${name}`
+      : `--${name}${value.startsWith("-") ? "=" : " "}${quoteForShell(value)}`
   );
   const quoted = operands.map(quoteForShell);
   const words = operands.some((operand) => operand.startsWith("-"))

@@ -3,9 +3,11 @@
  * of its topics, and describes what it omits. restore_ledger.ts restores them.
  */
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
 import { ENTRY_KINDS } from "../../../net/service/ledger/types.ts";
+import { formatCommand } from "../../text/command_line.ts";
 import { checkFeature } from "./check_selection.ts";
 import type { Backup } from "./ended_jobs.ts";
 import { type LedgerSummary, summarizeLedgers } from "./read_ledger.ts";
@@ -24,7 +26,7 @@ export interface LedgerPlan {
  * them, or with `requiresLedgers` it rejects with `invalid_argument`.
  */
 export async function planLedgers(
-  context: Backup & SelectionContext,
+  context: Backup & SelectionContext & { readonly client: ProglogClient },
   selections: readonly LogSelection[],
   { requiresLedgers }: { readonly requiresLedgers: boolean },
 ): Promise<LedgerPlan> {
@@ -44,8 +46,36 @@ export async function planLedgers(
     for (const line of describeLedger(summary, obstacle)) {
       notices.push(`${name}: ${line}`);
     }
+    if (obstacle !== undefined) continue;
+    for (const { id, author } of listSchedules(summary)) {
+      if (!author || await mayProduce(context.client, author, log.name)) {
+        continue;
+      }
+      const command = formatCommand("queues schedule", [name, id], {
+        delete: true,
+      });
+      notices.push(
+        `warning: ${author} may no longer write to topic ${log.name}, but the restore starts its schedule ${id} again; remove that with \`${command}\``,
+      );
+    }
   }
   return { ledgers: obstacle === undefined ? ledgers : new Map(), notices };
+}
+
+/** Reports whether a user may write to a topic. It assumes so if the cluster does not say. */
+async function mayProduce(
+  { access }: ProglogClient,
+  subject: string,
+  name: string,
+): Promise<boolean> {
+  try {
+    const resource = { kind: "log", name } as const;
+    const query = { subject, action: "produce", resource } as const;
+    return (await access.explain(query)).isAllowed;
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return true;
+  }
 }
 
 /** Returns the reason why the target cannot take job IDs, results and schedules, if any. */

@@ -205,6 +205,7 @@ function printSummary(
   isJson: boolean,
 ): void {
   const usesStdout = path === STDIO_PATH;
+  for (const warning of summary.warnings) printNotice(warning);
   if (isJson) {
     const json = summaryToJson(path, summary);
     return usesStdout ? printError(toSafeJson(json)) : printJson(json);

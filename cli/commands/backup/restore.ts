@@ -94,6 +94,7 @@ import { describeNamedQueue } from "../../shared/queue_names.ts";
 import { parsePartition } from "../../../core/text/vocabulary.ts";
 import { describeReaders } from "./restore_readers.ts";
 import { formatNames } from "../../text/names.ts";
+import { describePartialTopics } from "./partial_topics.ts";
 
 const ARCHIVE_HEADING = "Options for an archive:";
 const ACCESS_KEPT =
@@ -467,7 +468,8 @@ async function restoreSelected(
     },
   );
   for (const selection of selections) printOmissions(contents, selection);
-  for (const notice of notices) printNotice(notice);
+  const warnings = describePartialTopics(selections.map(({ log }) => log));
+  for (const notice of [...notices, ...warnings]) printNotice(notice);
   if (options.json) {
     const { backupId, index } = contents.head;
     const counts = {

@@ -45,6 +45,7 @@ import {
   describePartition,
   parsePartition,
 } from "../../../core/text/vocabulary.ts";
+import { describePartialTopics } from "./partial_topics.ts";
 
 /** Maximum bytes of encoded state per block. */
 const STATE_BLOCK_BYTES_MAX = 1024 * 1024;
@@ -111,6 +112,8 @@ export interface BackupSummary {
   readonly openCount: number;
   /** Whether the backup contains the cluster's users, credentials and rules. */
   readonly hasAccess: boolean;
+  /** The warnings about topics that are incomplete. */
+  readonly warnings: readonly string[];
   readonly recordBytes: number;
   readonly fileBytes: number;
 }
@@ -192,6 +195,7 @@ export async function writeBackup(
     expiredCount,
     openCount,
     hasAccess: sections.access.revision > 0,
+    warnings: describePartialTopics(logs),
     fileBytes: writer.writtenBytes,
   };
 }

@@ -3,7 +3,7 @@
  * completed. An append would shift the offsets of the remaining records, and a reader
  * without its restored position would start from the beginning.
  *
- * The restore itself appends with an expected offset, reads without a cursor, and
+ * The restore itself appends with an expected offset, reads single logs without a cursor, and
  * imports positions and queues, none of which passes this gate.
  */
 import { describeLog } from "../../../core/cluster/logs/log_descriptions.ts";

@@ -2,6 +2,7 @@
  * Looks up the newest record of a key in a compacted log or topic, on the local
  * replica.
  */
+import { requireRestored } from "../logs/restore_gate.ts";
 import { countWithheld } from "../../../core/cluster/logs/log_ends.ts";
 import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
@@ -78,6 +79,7 @@ export async function getRecord(
   }
   // The caller may have lost its permission at a barrier.
   node.guard.authorize(call.peer, name, "consume");
+  requireRestored(raftGroup.replica, getLogId(log));
   if (!isCompactedLog(raftGroup, getLogId(log))) {
     throw notCompactedError(raftGroup.replica, name);
   }

@@ -3,6 +3,7 @@
  * reader's position against the topic, merges the partitions, and waits for
  * appends if there is nothing to read.
  */
+import { requireRestored } from "../logs/restore_gate.ts";
 import type { BufferSource } from "../../../core/bytes/buffer_pool.ts";
 import { crc32 } from "../../../core/bytes/crc32.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
@@ -131,6 +132,7 @@ export class TopicFetch {
       });
     }
     topic = this.#requireTopic();
+    requireRestored(replica, topic.logIds[0]!);
     const error = this.#checkOffsets(topic);
     if (error !== undefined) throw error;
     return topic;

@@ -2,7 +2,10 @@
 import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";
-import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
+import {
+  ORIGIN_LABEL,
+  parseOrigin,
+} from "../../../core/cluster/logs/restore_origin.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -68,10 +71,9 @@ async function findEarlierState(
   };
   const index = await findFirstPoint(hasName, state, options);
   // The original of a restored topic may have been deleted long before.
-  const pointsMax =
-    partitions.some(({ labels }) => labels.has(LOG_SETTINGS.restoredFrom.label))
-      ? Infinity
-      : EARLIER_POINTS_MAX;
+  const pointsMax = partitions.some(({ labels }) => labels.has(ORIGIN_LABEL))
+    ? Infinity
+    : EARLIER_POINTS_MAX;
   return await findRecentState(hasOther, { ...options, index, pointsMax });
 }
 
@@ -81,12 +83,14 @@ function hasAllRecords(
   originals: readonly LogState[],
 ): boolean {
   const origins = copies.map(({ labels }) =>
-    labels.get(LOG_SETTINGS.restoredFrom.label)
+    parseOrigin(labels.get(ORIGIN_LABEL))
   );
   return originals.every(({ nextOffset }, partition) =>
     // A partition without records may still have waiting jobs, unless it never had any.
     nextOffset === 0 ||
-    origins[partition] === `${originals[0]!.id} ${nextOffset}`
+    origins[partition]?.ancestors.some(({ firstLogId, endOffset }) =>
+      firstLogId === originals[0]!.id && endOffset === nextOffset
+    )
   );
 }
 

@@ -22,7 +22,11 @@ import {
   PAUSE_LABEL,
   UNCHECKED,
 } from "../../../core/cluster/logs/retention_pause.ts";
-import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
+import {
+  formatOrigin,
+  ORIGIN_LABEL,
+  parseOrigin,
+} from "../../../core/cluster/logs/restore_origin.ts";
 import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -66,8 +70,6 @@ import { restoreJobEntries, restoreSchedules } from "./restore_ledger.ts";
 import { canPauseRetention } from "./retention_report.ts";
 import { readStoredJobs, type StoredJobs } from "./stored_jobs.ts";
 
-/** The label that names the origin of a restored log. */
-const ORIGIN_LABEL = LOG_SETTINGS.restoredFrom.label;
 /** The record that reserves an offset before the start of a log. A compacted log requires its key. */
 const PLACEHOLDER = { key: new Uint8Array(1), value: new Uint8Array(0) };
 /** Maximum number of such records in one append. */
@@ -429,7 +431,7 @@ async function completeLogs(
 }
 
 /**
- * Returns the label that marks the restored records, and names the deleted topic of this
+ * Returns the label that marks the restored records, and names the deleted topics of this
  * cluster that they continue. Without it, a Kafka consumer that has kept running would
  * start again from the first record.
  */
@@ -441,11 +443,18 @@ function labelOrigin(
   if (status === undefined) return {};
   // A log that never had a record has the label only as the mark of `markFilled`.
   if (endOffset === undefined) return { [ORIGIN_LABEL]: "" };
-  const isSuccessor = status.clusterId === head.clusterId && name === log.name;
+  const isSameCluster = status.clusterId === head.clusterId;
   const firstLogId = sections.topics.findByLog(log.id)?.topic.logIds[0] ??
     log.id;
+  const older = parseOrigin(log.labels.get(ORIGIN_LABEL))?.ancestors ?? [];
+  const ancestors = [{ firstLogId, endOffset }, ...older]
+    .map((it) => ({ ...it, endOffset: Math.min(it.endOffset, endOffset) }));
   return {
-    [ORIGIN_LABEL]: `${isSuccessor ? firstLogId : "-"} ${endOffset}`,
+    [ORIGIN_LABEL]: formatOrigin({
+      endOffset,
+      isSuccessor: isSameCluster && name === log.name,
+      ancestors: isSameCluster ? ancestors : [],
+    }),
   };
 }
 

@@ -1,6 +1,9 @@
 /** The options and output formats that the subcommands of `proglog queues` share. */
 import { Buffer, isUtf8 } from "node:buffer";
-import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
+import {
+  ORIGIN_LABEL,
+  parseOrigin,
+} from "../../../core/cluster/logs/restore_origin.ts";
 import {
   formatDuration,
   formatElapsed,
@@ -9,7 +12,6 @@ import {
 import { Option } from "../../options/commander.ts";
 import { escapeInvisible } from "../../../core/names.ts";
 import type { JobInfo, LogInfo } from "../../../net/client/mod.ts";
-import { parseOrigin } from "../../../net/service/topics/topic_epochs.ts";
 import { commandLineOnly } from "../../options/options.ts";
 import { recordToJson } from "../records/record_json.ts";
 import { formatTable } from "../../text/table.ts";
@@ -173,7 +175,7 @@ function formatFailures(
 /** Names the event that the append time of a job records. */
 function describeAppend(job: JobInfo, log: LogInfo | undefined): string {
   if (job.state === "dead" || job.state === "resolved") return "died";
-  const origin = parseOrigin(log?.labels[LOG_SETTINGS.restoredFrom.label]);
+  const origin = parseOrigin(log?.labels[ORIGIN_LABEL]);
   // A job that waited in a store has kept its time, which precedes the restored log.
   const hasRestoreTime = job.offset < (origin?.endOffset ?? 0) &&
     job.appendTimeMs >= (log?.createdMs ?? 0);

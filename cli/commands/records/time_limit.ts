@@ -2,7 +2,7 @@
  * Decides where `proglog consume --until` ends. Append times ascend, except where a clock
  * was wrong, and a restored topic has its original times only in its timestamps.
  */
-import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
+import { ORIGIN_LABEL } from "../../../core/cluster/logs/restore_origin.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
 import { formatIsoTime } from "../../../core/text/iso_time.ts";
@@ -72,8 +72,7 @@ async function findRestoreTime(
   log: string,
   timeMs: number,
 ): Promise<number | undefined> {
-  const isRestored = ({ labels }: LogInfo): boolean =>
-    LOG_SETTINGS.restoredFrom.label in labels;
+  const isRestored = ({ labels }: LogInfo): boolean => ORIGIN_LABEL in labels;
   try {
     const first = await logs.describe(log);
     if (timeMs >= (first.createdMs ?? 0)) return undefined;

@@ -271,10 +271,7 @@ export const LOG_SETTINGS = {
     permission: "admin",
     inheritedBy: [],
   },
-  /**
-   * The origin of a restored log: the ID of the first log of the deleted topic that it
-   * continues, or "-", and the end of the restored records.
-   */
+  /** The origin of a restored log. restore_origin.ts has its format. */
   restoredFrom: {
     type: "label",
     label: "proglog.restored-from",

@@ -6,7 +6,11 @@
  * old offset. One that learns a new epoch asks where the old one ended (KIP-320).
  */
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
-import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
+import {
+  ORIGIN_LABEL,
+  parseOrigin,
+  type RestoreOrigin,
+} from "../../../core/cluster/logs/restore_origin.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { GroupReplica } from "../replica.ts";
@@ -36,35 +40,23 @@ function toEpoch(firstLogId: number): number {
   return EPOCH_MIN + firstLogId % EPOCH_MIN;
 }
 
-/** The origin of a log that `backup restore --topic` has created. */
-export interface RestoreOrigin {
-  /** The epoch of the deleted topic that the log continues, if it does. */
-  readonly epoch: number | undefined;
-  /** The offset after the last restored record. */
-  readonly endOffset: number;
-}
-
 /** Returns the origin of a restored log, or undefined for any other log. */
 export function findOrigin(
   { logs }: Pick<GroupReplica, "logs">,
   logId: LogId,
 ): RestoreOrigin | undefined {
-  const label = logs.settings(logId)?.labels.get(
-    LOG_SETTINGS.restoredFrom.label,
-  );
-  return parseOrigin(label);
+  return parseOrigin(logs.settings(logId)?.labels.get(ORIGIN_LABEL));
 }
 
-/** Parses the label that a restore sets. Returns undefined if it is absent or malformed. */
-export function parseOrigin(
-  label: string | undefined,
-): RestoreOrigin | undefined {
-  const [, id, end] = /^(\d+|-) (\d+)$/.exec(label ?? "") ?? [];
-  if (end === undefined) return undefined;
-  return {
-    epoch: id === "-" ? undefined : toEpoch(Number(id)),
-    endOffset: Number(end),
-  };
+/** Returns the end of the records that a log has from the topic of an epoch, or 0. */
+export function findRestoredEnd(
+  replica: Pick<GroupReplica, "logs">,
+  logId: LogId,
+  epoch: number,
+): number {
+  const { ancestors = [] } = findOrigin(replica, logId) ?? {};
+  return ancestors.find(({ firstLogId }) => toEpoch(firstLogId) === epoch)
+    ?.endOffset ?? 0;
 }
 
 /** Reports whether a client's epoch belongs to another topic than `topic`. */

@@ -250,7 +250,7 @@ export class PartitionFetch {
       if (history.staleOffsets.isStale(read, partition.logId)) {
         // The offset is still valid if the topic was restored.
         const origin = findOrigin(raftGroup.replica, partition.logId);
-        if (origin?.epoch === undefined || offset > origin.endOffset) {
+        if (!origin?.isSuccessor || offset > origin.endOffset) {
           return rangeError ??= staleOffsetError(read);
         }
       }

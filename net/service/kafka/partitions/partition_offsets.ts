@@ -7,7 +7,7 @@ import type { RaftGroup } from "../../raft_group.ts";
 import { findByRecordTime } from "../../records/record_time_search.ts";
 import { isOnlyCompacted } from "../../topics/config_mapping.ts";
 import {
-  findOrigin,
+  findRestoredEnd,
   isOtherEpoch,
   NO_EPOCH,
 } from "../../topics/topic_epochs.ts";
@@ -121,8 +121,7 @@ function findEpochEnd(
   if (epoch === NO_EPOCH) return undefined;
   const { lowestOffset, endOffset } = partition.log;
   if (isOtherEpoch(partition, epoch)) {
-    const origin = findOrigin(replica, partition.logId);
-    const restoredEnd = origin?.epoch === epoch ? origin.endOffset : 0;
+    const restoredEnd = findRestoredEnd(replica, partition.logId, epoch);
     return {
       offset: Math.max(lowestOffset, restoredEnd),
       epoch: partition.epoch,

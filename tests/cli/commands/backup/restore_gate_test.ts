@@ -41,7 +41,12 @@ Deno.test("a topic rejects its clients until its restore is complete", async () 
   await run(cluster, "topics delete blocker --yes");
 
   for (
-    const line of ["produce --topic mail x", "consume --topic mail --cursor c"]
+    const line of [
+      "produce --topic mail x",
+      "consume --topic mail --cursor c",
+      "consume --topic mail",
+      "get --topic mail k",
+    ]
   ) {
     const { code, err } = await cluster.run([
       ...line.split(" "),
@@ -59,6 +64,20 @@ Deno.test("a topic rejects its clients until its restore is complete", async () 
     await run(cluster, "topics describe mail"),
     /restore +INCOMPLETE/,
   );
+  const partial = `${cluster.directory}/partial`;
+  for (
+    const line of [
+      `take ${partial}`,
+      `restore ${partial} --topic mail=part --dry-run`,
+    ]
+  ) {
+    const { err } = await cluster.run(["backup", ...line.split(" ")]);
+    assert.match(
+      err,
+      /warning: topic mail may lack .* restore was incomplete/,
+      line,
+    );
+  }
   const release = await cluster.run(["topics", "release", "mail", "--dry-run"]);
   assert.match(release.out + release.err, /WARNING: its restore is incomplete/);
   await using kafka = await KafkaClient.connect(cluster.kafkaPort);
@@ -118,6 +137,16 @@ Deno.test("a Kafka consumer that outlives the deletion keeps its position in the
   assert.equal(await fetchErrorCode(), 0);
   assert.equal(await findEnd(leaderEpoch), 3);
   assert.equal(await findEnd(leaderEpoch + 100), 0);
+
+  // The consumer keeps its epoch until it reads a record, so it outlives further restores.
+  await run(cluster, `backup take ${cluster.directory}/g`);
+  await run(cluster, "topics delete pay --yes");
+  await run(cluster, `backup restore ${cluster.directory}/g --topic pay`);
+  assert.equal(await findEnd(leaderEpoch), 3);
+  await run(cluster, "topics delete pay --yes");
+  await run(cluster, `backup restore ${cluster.directory}/g --topic pay=copy`);
+  await run(cluster, "topics rename copy pay");
+  assert.equal(await findEnd(leaderEpoch), 3);
 });
 
 Deno.test("a time before the deletion selects the same records in the restored topic", async () => {

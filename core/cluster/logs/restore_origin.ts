@@ -1,0 +1,48 @@
+/**
+ * Encodes the origin of a log that `backup restore --topic` has created. The label is a
+ * list of pairs, newest first: the ID of the first log of an earlier topic, and the end of
+ * the records that the log has from it. The first ID is "-" if the records came from
+ * another name or another cluster.
+ */
+import { LOG_SETTINGS } from "./setting_table.ts";
+
+/** The label that holds the origin. */
+export const ORIGIN_LABEL: string = LOG_SETTINGS.restoredFrom.label;
+/** Maximum number of ancestors in the label, so that it fits into a label's value. */
+const ANCESTORS_MAX = 8;
+
+/** An earlier topic of this cluster whose records a restored log has, at the same offsets. */
+export interface Ancestor {
+  readonly firstLogId: number;
+  /** The offset after the last record that the log has from it. */
+  readonly endOffset: number;
+}
+
+/** The origin of a restored log. */
+export interface RestoreOrigin {
+  /** The offset after the last restored record. */
+  readonly endOffset: number;
+  /** Whether the log was restored under the name of its first ancestor. */
+  readonly isSuccessor: boolean;
+  /** The topic that the log was restored from, then the one that that was, and so on. */
+  readonly ancestors: readonly Ancestor[];
+}
+
+/** Returns the value of the label. It omits the oldest ancestors if there are too many. */
+export function formatOrigin(origin: RestoreOrigin): string {
+  const pairs = origin.ancestors.slice(0, ANCESTORS_MAX)
+    .map(({ firstLogId, endOffset }) => `${firstLogId} ${endOffset}`);
+  if (!origin.isSuccessor) pairs.unshift(`- ${origin.endOffset}`);
+  return pairs.join(" ");
+}
+
+/** Parses the value of the label. Returns undefined if it is absent or malformed. */
+export function parseOrigin(label: string = ""): RestoreOrigin | undefined {
+  if (!/^(\d+|-) \d+( \d+ \d+)*$/.test(label)) return undefined;
+  const pairs = [...label.matchAll(/(\S+) (\d+)/g)];
+  const ancestors = pairs.filter(([, id]) => id !== "-").map(([, id, end]) => (
+    { firstLogId: Number(id), endOffset: Number(end) }
+  ));
+  const [, firstId, end] = pairs[0]!;
+  return { endOffset: Number(end), isSuccessor: firstId !== "-", ancestors };
+}

@@ -6,6 +6,7 @@ import type { Configuration, NodeId } from "../../core/raft/configuration.ts";
 import { getStepDownReason, type RaftEvent } from "../../core/raft/ready.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import {
+  formatLostContactReason,
   formatTransferReason,
   LOG_MESSAGES,
 } from "../telemetry/log_messages.ts";
@@ -126,7 +127,7 @@ export class RaftEventLogger {
     const leader = this.#getMemberName(this.#lastLeaderId);
     return firstRole === "candidate"
       ? formatTransferReason(leader)
-      : `no contact with ${leader}`;
+      : formatLostContactReason(leader);
   }
 
   #logLeaderChange(leaderId: NodeId | undefined): void {

@@ -45,3 +45,8 @@ export const LOG_MESSAGES = {
 export function formatTransferReason(leader: string): string {
   return `${leader} is transferring leadership`;
 }
+
+/** Returns the reason with which a node campaigns when it has not heard from its leader. */
+export function formatLostContactReason(leader: string): string {
+  return `no contact with ${leader}`;
+}

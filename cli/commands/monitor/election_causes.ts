@@ -2,6 +2,7 @@
 import { majority } from "../../../core/raft/quorum.ts";
 import { formatDuration } from "../../../core/text/units.ts";
 import {
+  formatLostContactReason,
   formatTransferReason,
   LOG_MESSAGES,
 } from "../../../net/telemetry/log_messages.ts";
@@ -188,22 +189,13 @@ function detectDeliberateChange(
     message === LOG_MESSAGES.adminCall && oldLeader !== current.leader &&
     (fields["outcome"] ?? "done") === "done"
   );
-  // A transfer is logged when it completes. Ignore one that is closer in time
-  // to the previous election, because it caused that election.
-  const transfer = adminEvents.find(({ fields, timeMs }) =>
-    fields["act"] === "TransferLeader" &&
-    Math.abs(timeMs - current.timeMs) <= Math.abs(timeMs - previous.timeMs)
-  );
-  if (transfer !== undefined) {
-    const cause = `${transfer.fields["subject"]} transferred leadership`;
-    return { cause, evidence: [transfer] };
-  }
-  const drain = adminEvents.find(({ node, fields }) =>
-    node === oldLeader && fields["act"] === "Drain" && !fields["end"]
-  );
-  if (drain !== undefined) {
-    const cause = `${drain.fields["subject"]} drained ${oldLeader}`;
-    return { cause, evidence: [drain] };
+  const request = findRequest(adminEvents, change);
+  if (request !== undefined) {
+    const { act, subject } = request.fields;
+    const cause = act === "Drain"
+      ? `${subject} drained ${oldLeader}`
+      : `${subject} transferred leadership`;
+    return { cause, evidence: [request] };
   }
   const removalEvent = nearbyEvents.find(({ message, node, fields }) =>
     node === oldLeader && message === LOG_MESSAGES.steppedDown &&
@@ -227,6 +219,7 @@ function detectDeliberateChange(
   if (leaveEvent === undefined) return undefined;
   // A leader that shuts down leaves right after its handover.
   const delayMs = leaveEvent.timeMs - current.timeMs;
+  if (delayMs > 0 && hasLostContact(change)) return undefined;
   const evidence = [leaveEvent];
   if (delayMs <= LEAVE_DELAY_MS_MAX) {
     // The old leader's log, which is lost, would tell whether an operator had asked for it.
@@ -242,6 +235,50 @@ function detectDeliberateChange(
     formatDuration(delayMs)
   } later, which may be unrelated`;
   return { cause, isCauseUnknown: true, evidence };
+}
+
+/**
+ * Returns the transfer or the drain among `calls` that caused an election. A call is
+ * logged when it completes, so it belongs to the election that is closest in time.
+ */
+function findRequest(
+  calls: readonly TimelineEvent[],
+  change: LeaderChange,
+): TimelineEvent | undefined {
+  if (hasLostContact(change)) return undefined;
+  const { previous, current, surroundingEvents } = change;
+  const next = surroundingEvents.find(({ message, fields }) =>
+    message === LOG_MESSAGES.leaderChanged &&
+    Number(fields["term"]) > current.term
+  );
+  const getDistanceMs = ({ timeMs }: TimelineEvent): number =>
+    Math.abs(timeMs - current.timeMs);
+  const requests = calls.filter((call) => {
+    const { node, fields, timeMs } = call;
+    if (fields["act"] === "Drain") {
+      return node === previous.leader && !fields["end"];
+    }
+    const distanceMaxMs = Math.min(
+      TOLERANCE_MS,
+      Math.abs(timeMs - previous.timeMs),
+      Math.abs(timeMs - (next?.timeMs ?? Infinity)),
+    );
+    return fields["act"] === "TransferLeader" &&
+      getDistanceMs(call) <= distanceMaxMs;
+  });
+  return requests.sort((a, b) => getDistanceMs(a) - getDistanceMs(b))[0];
+}
+
+/** Reports whether the winner stood for election unasked, because the old leader was silent. */
+function hasLostContact(
+  { previous, current, nearbyEvents }: LeaderChange,
+): boolean {
+  const campaign = nearbyEvents.findLast(({ message, node, timeMs }) =>
+    message === LOG_MESSAGES.campaigning && node === current.leader &&
+    timeMs <= current.timeMs
+  );
+  return campaign?.fields["reason"] ===
+    formatLostContactReason(previous.leader);
 }
 
 /** Detects a transfer by a leader that could not use the archive. */

@@ -653,3 +653,39 @@ Deno.test("explain() does not attribute an election to later events or to a fail
     assert.match(findCause([line]), /no log line shows why$/, line[2]);
   }
 });
+
+const LOST_CONTACT: readonly Line[] = [
+  [99.9, "b", "standing for election", { reason: "no contact with a" }],
+  [101, "a", "the process stood still", { took_ms: 2_000 }],
+];
+
+Deno.test("explain() does not attribute a lost contact to a request or a shutdown", () => {
+  const transfer = { act: "TransferLeader", subject: "root" };
+  const unrelated: Line[] = [
+    [102, "b", "an operator's call", transfer],
+    [98, "a", "an operator's call", transfer],
+    [102, "a", "an operator's call", { act: "Drain", subject: "root" }],
+    [101.5, "b", "member leave", { member: "a" }],
+  ];
+  for (const line of unrelated) {
+    assert.match(findCause([...LOST_CONTACT, line]), /^the process of a stall/);
+  }
+});
+
+Deno.test("explain() attributes a handover only to the request that is closest to it", () => {
+  const call = (atS: number, node: string, act: string): Line => [
+    atS,
+    node,
+    "an operator's call",
+    { act, subject: "root" },
+  ];
+  const nextTransfer: Line[] = [
+    [103, "b", "leader changed", { leader: "c", term: 3 }],
+    call(103.1, "b", "TransferLeader"),
+  ];
+  for (const lines of [nextTransfer, [call(80, "a", "TransferLeader")]]) {
+    assert.match(findCause([...HANDOVER, ...lines]), /no log line shows why$/);
+  }
+  const drain = [call(98, "a", "TransferLeader"), call(100.1, "a", "Drain")];
+  assert.equal(findCause([...HANDOVER, ...drain]), "root drained a");
+});

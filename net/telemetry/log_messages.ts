@@ -23,6 +23,7 @@ export const LOG_MESSAGES = {
   transferredForCertificate:
     "transferred leadership because a certificate has expired",
   closedUntrustedLink: "closed a connection to another agent",
+  linkFailed: "no link to peer",
   packingFailed: "cannot pack old records",
   packDamaged: "found a missing or damaged pack",
   packRepaired: "repaired a pack",

@@ -29,7 +29,7 @@ const CASES: [
       return () => ended.then(() => stage.launchAll());
     },
     (leader) =>
-      new RegExp(`because the process of ${leader} ended without a log line`),
+      new RegExp(`because the process of ${leader} ended without a shutdown`),
   ],
   [
     "a partition",

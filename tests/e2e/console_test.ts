@@ -705,7 +705,7 @@ async function loseNode({ page, cluster }: ConsoleSession): Promise<void> {
   // A busy machine may have changed leaders earlier. The newest event is listed
   // first.
   await page.getByText(`took over from ${dead}`).first().waitFor();
-  await page.getByText(`${dead} stopped responding and is still unreachable`)
+  await page.getByText(`${dead} stopped responding and is unreachable now`)
     .first().waitFor();
   await checkAccessibility(page, "history");
 }

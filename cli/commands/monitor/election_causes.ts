@@ -36,6 +36,8 @@ const LOOKAHEAD_MS = 30_000;
 const LEADERLESS_MIN_MS = 5_000;
 /** The longest time from an election to the departure that is taken for its cause. */
 const LEAVE_DELAY_MS_MAX = 2_000;
+/** The longest time from an election to a refused connection that shows its cause. */
+const REFUSAL_DELAY_MS_MAX = 500;
 /**
  * Tolerance for clock skew and logging delay when matching an event to an
  * election.
@@ -339,7 +341,8 @@ function detectClosedLink(
 /**
  * Detects that the old leader was killed, crashed or lost power. Its own events
  * are then lost, so the evidence comes from the other nodes. Only a new process
- * proves that the old one has ended.
+ * proves that the old one has ended, and only a refused connection or a start before the
+ * election proves that it had ended by then.
  */
 function detectCrash(change: LeaderChange): CauseWithEvidence | undefined {
   const { previous, current, nearbyEvents, timeline } = change;
@@ -356,18 +359,31 @@ function detectCrash(change: LeaderChange): CauseWithEvidence | undefined {
   const startedMs = timeline.startedMs.get(oldLeader);
   if (startedMs === undefined) {
     const cause =
-      `${oldLeader} stopped responding and is still unreachable, so the cause is not known: its process may have ended or be paused, or its machine or network may have failed`;
+      `${oldLeader} stopped responding and is unreachable now, so the cause is not known: its process may have ended or be paused, or its machine or network may have failed`;
     return { cause, evidence };
   }
+  const refusal = findRefusal(change);
+  if (refusal === undefined && startedMs > current.timeMs) return undefined;
   // The time of the exit is unknown, and the election may have been much later.
   const restart = startedMs > current.timeMs
     ? `${formatDuration(startedMs - current.timeMs)} after`
     : "before";
   return {
     cause:
-      `the process of ${oldLeader} ended without a log line (killed, crashed, or its machine failed); its current process started ${restart} the election`,
-    evidence,
+      `the process of ${oldLeader} ended without a shutdown (killed, crashed, or its machine failed); its current process started ${restart} the election`,
+    evidence: refusal === undefined ? evidence : [refusal, ...evidence],
   };
+}
+
+/** Returns the event in which a node found the old leader's port closed before the election. */
+function findRefusal(
+  { previous, current, nearbyEvents }: LeaderChange,
+): TimelineEvent | undefined {
+  return nearbyEvents.findLast(({ message, fields, timeMs }) =>
+    message === LOG_MESSAGES.linkFailed && fields["peer"] === previous.leader &&
+    String(fields["reason"]).includes("the connection was refused") &&
+    timeMs <= current.timeMs + REFUSAL_DELAY_MS_MAX
+  );
 }
 
 /**

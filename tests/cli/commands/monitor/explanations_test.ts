@@ -56,11 +56,17 @@ function findCause(lines: readonly Line[], started: Started = {}) {
   return change?.cause ?? "";
 }
 
+const REFUSED = {
+  peer: "a",
+  reason:
+    "Cannot connect to a:8400: the connection was refused: no server listens there",
+};
+
 const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
   [
     [
       "a killed leader that is restarted later",
-      [],
+      [[98.9, "c", "no link to peer", REFUSED]],
       /^the process of a ended .* 20 s after the election$/,
       { a: 120 },
     ],
@@ -81,7 +87,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
     [
       "no cause for a leader that is still unreachable",
       [],
-      /^a stopped responding and is still unreachable, so the cause is not known/,
+      /^a stopped responding and is unreachable now, so the cause is not known/,
       { a: undefined },
     ],
     [
@@ -286,7 +292,7 @@ Deno.test("explain() resolves the name of a leader that was logged only by its I
   ];
   const [change] = explain({ events, startedMs: new Map([["a", 19]]) });
   assert.equal(change?.incident, "b took over from a (term 2)");
-  assert.match(change.cause, /^the process of a ended without a log line/);
+  assert.match(change.cause, /^a has been restarted since/);
 });
 
 Deno.test("explain() does not guess a cause if the leader's events are no longer kept", () => {
@@ -382,8 +388,8 @@ Deno.test("explain() does not attribute a re-election to a later crash of the wi
   const findCauseIfStartedAt = (timeMs: number) =>
     explain({ events, startedMs: new Map([["a", timeMs], ["b", -1]]) })[0]
       .cause;
-  assert.match(findCauseIfStartedAt(9_000), /ended without a log line/);
-  assert.doesNotMatch(findCauseIfStartedAt(17_000), /ended without a log line/);
+  assert.match(findCauseIfStartedAt(9_000), /ended without a shutdown/);
+  assert.doesNotMatch(findCauseIfStartedAt(17_000), /ended without a shutdown/);
 });
 
 Deno.test("explain() does not say that a leader with a rejected certificate has stopped", () => {
@@ -688,4 +694,15 @@ Deno.test("explain() attributes a handover only to the request that is closest t
   }
   const drain = [call(98, "a", "TransferLeader"), call(100.1, "a", "Drain")];
   assert.equal(findCause([...HANDOVER, ...drain]), "root drained a");
+});
+
+Deno.test("explain() does not take a later restart for the cause of an election", () => {
+  for (const a of [103, 3_600]) {
+    assert.match(findCause(LOST_CONTACT, { a }), /^a has been restarted since/);
+  }
+  const laterExit: Line = [102, "b", "no link to peer", REFUSED];
+  assert.match(
+    findCause([...LOST_CONTACT, laterExit], { a: 103 }),
+    /^a has been restarted since/,
+  );
 });

@@ -2,31 +2,38 @@
 import { formatDuration } from "../../../core/text/units.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import { MEMBER_FAILED, MEMBER_JOINED } from "./leaderless_periods.ts";
+import type { Explanation } from "./explanation.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 
-/** The time around an election in which an outage is taken for its cause. */
-const ELECTION_WINDOW_MS = 30_000;
 /** Tolerance for the time that gossip takes to report a change. */
 const GOSSIP_DELAY_MS = 5_000;
+/** The longest time by which a new process can precede the report of the old one's failure. */
+const RESTART_DELAY_MS = 10_000;
 
 /** The first report that a node has failed, and the first that it is back. */
 interface Outage {
   readonly node: string;
   readonly start: TimelineEvent;
+  /** The reports of the failure by all nodes, including `start`. */
+  readonly reports: TimelineEvent[];
   end?: TimelineEvent;
 }
 
-/** Returns an explanation for each outage, except those that elections already explain. */
+/**
+ * Returns an explanation for each outage, except those that are the evidence of an
+ * election. A node that has lost its data is always listed.
+ */
 export function explainOutages(
-  { events, startedMs }: Timeline,
-  elections: readonly { readonly timeMs: number }[],
-) {
-  const isNearElection = ({ start }: Outage): boolean =>
-    elections.some(({ timeMs }) =>
-      Math.abs(timeMs - start.timeMs) <= ELECTION_WINDOW_MS
-    );
-  return findOutages(events).filter((outage) => !isNearElection(outage))
-    .map((outage) => describeOutage(outage, { events, startedMs }));
+  timeline: Timeline,
+  elections: readonly Explanation[],
+): Explanation[] {
+  const explained = new Set(elections.flatMap(({ evidence }) => evidence));
+  return findOutages(timeline.events)
+    .filter((outage) =>
+      hasReturnedEmpty(outage, timeline.events) ||
+      !outage.reports.some((report) => explained.has(report))
+    )
+    .map((outage) => describeOutage(outage, timeline));
 }
 
 function findOutages(events: readonly TimelineEvent[]): Outage[] {
@@ -36,8 +43,10 @@ function findOutages(events: readonly TimelineEvent[]): Outage[] {
     const node = String(event.fields["member"]);
     const outage = ongoing.get(node);
     if (outage === undefined && event.message === MEMBER_FAILED) {
-      outages.push({ node, start: event });
+      outages.push({ node, start: event, reports: [event] });
       ongoing.set(node, outages.at(-1)!);
+    } else if (outage !== undefined && event.message === MEMBER_FAILED) {
+      outage.reports.push(event);
     } else if (outage !== undefined && event.message === MEMBER_JOINED) {
       outage.end = event;
       ongoing.delete(node);
@@ -48,10 +57,11 @@ function findOutages(events: readonly TimelineEvent[]): Outage[] {
 
 /** Returns the cause of an outage, as far as the events and the start of the process show it. */
 function findCause(
-  { node, start, end }: Outage,
+  outage: Outage,
   { events, startedMs }: Pick<Timeline, "events" | "startedMs">,
 ): { readonly cause: string; readonly isCauseUnknown?: true } {
-  if (end !== undefined && events.some((it) => isReplacement(it, node, end))) {
+  const { node, start, end } = outage;
+  if (hasReturnedEmpty(outage, events)) {
     return { cause: "it stopped, and returned with an empty data directory" };
   }
   const processMs = startedMs.get(node) ?? -Infinity;
@@ -64,6 +74,13 @@ function findCause(
       cause: "its process, its machine or its network may have failed",
       isCauseUnknown: true,
     };
+}
+
+function hasReturnedEmpty(
+  { node, end }: Outage,
+  events: readonly TimelineEvent[],
+): boolean {
+  return end !== undefined && events.some((it) => isReplacement(it, node, end));
 }
 
 /** Reports whether an event adds a second member with the name of a node, soon after its return. */
@@ -81,16 +98,42 @@ function isReplacement(
 function describeOutage(
   outage: Outage,
   timeline: Pick<Timeline, "events" | "startedMs">,
-) {
-  const { node, start, end } = outage;
+): Explanation {
+  const { start, end } = outage;
+  const evidence = end === undefined ? [start] : [start, end];
+  // Gossip reports a failure some seconds after it began.
+  const duration = end === undefined
+    ? ""
+    : ` for at least ${formatDuration(end.timeMs - start.timeMs)}`;
+  if (
+    isOneSided(outage, timeline) && !hasReturnedEmpty(outage, timeline.events)
+  ) {
+    return {
+      timeMs: start.timeMs,
+      incident: `${start.node} could not reach ${outage.node}${duration}`,
+      cause: "either node may have been paused or cut off from the network",
+      isCauseUnknown: true,
+      evidence,
+    };
+  }
+  const verb = end === undefined ? "became" : "was";
   return {
     timeMs: start.timeMs,
-    incident: end === undefined
-      ? `${node} became unreachable`
-      : `${node} was unreachable for ${
-        formatDuration(end.timeMs - start.timeMs)
-      }`,
+    incident: `${outage.node} ${verb} unreachable${duration}`,
     ...findCause(outage, timeline),
-    evidence: end === undefined ? [start] : [start, end],
+    evidence,
   };
+}
+
+/**
+ * Reports whether only one node has reported the failure of a process that kept running.
+ * An isolated node reports all others as failed.
+ */
+function isOneSided(
+  { node, start, reports }: Outage,
+  { startedMs }: Pick<Timeline, "startedMs">,
+): boolean {
+  const processMs = startedMs.get(node) ?? Infinity;
+  return processMs < start.timeMs - RESTART_DELAY_MS &&
+    reports.every((report) => report.node === start.node);
 }

@@ -506,7 +506,7 @@ Deno.test("explain() lists the outage of a follower once, and a clock that jumpe
       `${it.incident}: ${it.cause}`
     );
   assert.deepEqual(describe(59_000), [
-    "c was unreachable for 50 s: its process ended without a shutdown, and was started again",
+    "c was unreachable for at least 50 s: its process ended without a shutdown, and was started again",
     "a had a clock that jumped ahead: the clock is 45 d ahead of the expected time",
   ]);
   assert.match(describe(0)[0], /its process, its machine or its network/);
@@ -705,4 +705,43 @@ Deno.test("explain() does not take a later restart for the cause of an election"
     findCause([...LOST_CONTACT, laterExit], { a: 103 }),
     /^a has been restarted since/,
   );
+});
+
+Deno.test("explain() lists an outage near an election that does not explain it", () => {
+  const outage: Line[] = [
+    [110, "a", "member failed", { member: "c" }],
+    [110, "b", "member failed", { member: "c" }],
+    [150, "b", "member join", { member: "c" }],
+  ];
+  const started: Started = { a: -1, b: -1, c: 149 };
+  const [, last] = explainAfterFirstElection(
+    [...SECOND_ELECTION, ...outage],
+    started,
+  );
+  assert.equal(last?.incident, "c was unreachable for at least 40 s");
+});
+
+Deno.test("explain() says that a crashed leader returned with an empty data directory", () => {
+  const [, last] = explainAfterFirstElection([
+    [99, "b", "no link to peer", REFUSED],
+    ...SECOND_ELECTION,
+    [103, "b", "member failed", { member: "a" }],
+    [150, "b", "member join", { member: "a" }],
+    [151, "b", "members changed", { members: "a, a (learner), b, c" }],
+  ], { a: 149, b: -1, c: -1 });
+  assert.match(last?.cause, /returned with an empty data directory/);
+});
+
+Deno.test("explain() does not take the view of an isolated node for outages of the others", () => {
+  const explanations = explainAfterFirstElection([
+    [10, "a", "member failed", { member: "c" }],
+    [10, "b", "member failed", { member: "c" }],
+    [11, "c", "member failed", { member: "a" }],
+    [40, "a", "member join", { member: "c" }],
+    [40, "c", "member join", { member: "a" }],
+  ], { a: -1, b: -1, c: -1 });
+  assert.deepEqual(explanations.map(({ incident }) => incident), [
+    "c was unreachable for at least 30 s",
+    "c could not reach a for at least 29 s",
+  ]);
 });

@@ -28,6 +28,7 @@ import {
   voterIds,
 } from "../../../core/raft/configuration.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
+import { formatDuration } from "../../../core/text/units.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import type { RemovalRequest } from "../../service/node.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
@@ -175,15 +176,24 @@ async function waitForLeader(
   target: string,
   host: Timers,
 ): Promise<{ id: string; name: string }> {
-  if (!await waitUntil(host, () => replica.leadership.leaderId === target)) {
-    throw new ProglogError(
-      "unavailable",
-      `Node ${target} did not take over in ${TRANSFER_TIMEOUT_MS} ms`,
-    );
+  const getName = (id: string): string =>
+    replica.status().configuration.members.find((member) => member.id === id)
+      ?.name ?? id;
+  if (await waitUntil(host, () => replica.leadership.leaderId === target)) {
+    return { id: target, name: getName(target) };
   }
-  const { members } = replica.status().configuration;
-  const name = members.find(({ id }) => id === target)?.name ?? target;
-  return { id: target, name };
+  const failure = `did not take over in ${formatDuration(TRANSFER_TIMEOUT_MS)}`;
+  if (replica.leadership.leaderId !== replica.nodeId) {
+    throw new ProglogError("unavailable", `Node ${getName(target)} ${failure}`);
+  }
+  // Clients would report `unavailable` as a lost connection.
+  throw invalidArgumentError(
+    `Cannot transfer leadership to node ${
+      getName(target)
+    }: it ${failure}, and ${
+      getName(replica.nodeId)
+    } still leads. A drained node does not take over; see \`proglog status\``,
+  );
 }
 
 /**

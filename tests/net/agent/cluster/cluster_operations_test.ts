@@ -133,3 +133,31 @@ Deno.test("transferLeader() fails at once if the target is known to be down", as
   }
   assert.equal(time.monotonicMs(), 0);
 });
+
+Deno.test("transferLeader() says that it still leads if the target does not take over", async () => {
+  const time = new VirtualTime();
+  const replica = {
+    nodeId: "a",
+    leadership: { leaderId: "a" },
+    getLessHealthyFollowers: () => new Map(),
+    status: () => ({
+      role: "leader",
+      configuration: {
+        members: [
+          { id: "a", name: "log1", role: "voter" },
+          { id: "b", name: "log2", role: "voter" },
+        ],
+      },
+      followers: [{ id: "b", isHeard: true, silentMs: 0 }],
+    }),
+    transferLeadership: () => Promise.resolve({ ok: true }),
+  };
+  const transfer = transferLeader(replica, undefined, {
+    host: { clock: time, scheduler: time },
+    members: [],
+  });
+  await time.settled(assert.rejects(transfer, {
+    code: "invalid_argument",
+    message: /to node log2: it did not take over in 5 s, and log1 still leads/,
+  }));
+});

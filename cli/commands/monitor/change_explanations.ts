@@ -9,8 +9,12 @@ import { formatNames } from "../../text/names.ts";
 import type { Explanation } from "./explanation.ts";
 import type { TimelineEvent } from "./timeline.ts";
 
-/** Matches a change in an audit line that withdraws access. */
-const WITHDRAWAL = /^(removed (?!deny )|created deny )/;
+/** The patterns of the changes in an audit line that withdraw access. */
+const WITHDRAWALS: readonly RegExp[] = [
+  /^removed (?!deny |quota |setting )/,
+  /^created (deny |setting grants-only$)/,
+  /^(created|updated) user .* disabled$/,
+];
 
 /** Returns an explanation for each deleted topic, which names the user who deleted it. */
 export function explainDeletions(
@@ -67,14 +71,14 @@ export function explainSchedules(
     });
 }
 
-/** Returns an explanation for each request that has removed an entry of access or added a denial. */
+/** Returns an explanation for each request that has withdrawn a permission or a credential, or disabled a user. */
 export function explainWithdrawals(
   events: readonly TimelineEvent[],
 ): Explanation[] {
   return findCalls(events, ["Access.Change"]).flatMap((event) => {
     const changes = [event.fields["changes"]].flat().map(String).filter((
       change,
-    ) => WITHDRAWAL.test(change));
+    ) => WITHDRAWALS.some((pattern) => pattern.test(change)));
     if (changes.length === 0) return [];
     return attribute(
       event,

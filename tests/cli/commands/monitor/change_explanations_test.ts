@@ -34,3 +34,21 @@ Deno.test("doctor history lists the changes that withdraw access", () =>
     assert.match(history, /withdrawn \(created deny shop produce:orders\)/);
     assert.doesNotMatch(history, /created allow/);
   }));
+
+Deno.test("doctor history lists a disabled user, and no change that widens access", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("users create shop", /added/);
+    await expect("users disable shop --yes", /disabled/);
+    await expect("users disable ghost --yes", /disabled/);
+    await expect("users enable shop", /changed/);
+    await expect("access grants-only on --yes", /added/);
+    await expect("access grants-only off --yes", /removed/);
+    await expect("access quotas set shop logs=5", /added/);
+    await expect("access quotas remove shop logs", /removed/);
+    const history = await expect("doctor history", /withdrawn/);
+    assert.deepEqual(history.match(/(?<=withdrawn \().*(?=\))/g), [
+      "updated user shop disabled",
+      "created user ghost disabled",
+      "created setting grants-only",
+    ]);
+  }));

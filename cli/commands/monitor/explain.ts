@@ -28,6 +28,9 @@ import {
   explainWithdrawals,
 } from "./change_explanations.ts";
 
+/** The longest time between the starts of nodes that count as started together. */
+const START_SPREAD_MS = 5_000;
+
 /** Creates the `proglog doctor history` command. */
 export function historyCommand(): AnyCommand {
   const command = defineCommand("history", {
@@ -81,7 +84,7 @@ interface IncidentReport {
   readonly explanations: readonly Explanation[];
   readonly events: readonly TimelineEvent[];
   readonly findings: readonly Finding[];
-  /** Set if the events do not reach back to the start of the requested period. */
+  /** Set if the events of a node do not reach back to the start of the requested period. */
   readonly coverageNotice: string | undefined;
 }
 
@@ -102,19 +105,50 @@ async function buildReport(
     ].sort((a, b) => a.timeMs - b.timeMs),
     events: timeline.events.filter(isRecent),
     findings: findProblems(snapshot, Date.now()),
-    coverageNotice: describeCoverage(timeline.events, fromMs),
+    coverageNotice: describeCoverage(timeline.events, {
+      nodes: snapshot.nodes.map(({ name }) => name),
+      fromMs,
+    }),
   };
 }
 
-/** Returns a notice if the oldest event that the nodes keep is later than `fromMs`. */
-function describeCoverage(
-  [oldest]: readonly TimelineEvent[],
-  fromMs: number,
+/**
+ * Returns a notice if the events of some of `nodes` do not reach back to `fromMs`. Only
+ * the node that serves a request logs it, so the other nodes cannot fill the gap.
+ */
+export function describeCoverage(
+  events: readonly TimelineEvent[],
+  { nodes, fromMs }: {
+    readonly nodes: readonly string[];
+    readonly fromMs: number;
+  },
 ): string | undefined {
-  if (oldest === undefined || oldest.timeMs <= fromMs) return undefined;
-  return `this history reaches back only to ${
-    formatTimestamp(oldest.timeMs)
-  }: a node keeps its latest log lines, and loses them when it restarts. For earlier incidents, read the agents' logs`;
+  const oldestMs = events[0]?.timeMs ?? -Infinity;
+  const coveredFromMs = Math.max(fromMs, oldestMs + START_SPREAD_MS);
+  const gaps = [...new Set(nodes)].flatMap((name) => {
+    const oldest = events.find(({ node }) => node === name);
+    if (oldest === undefined) return `the log lines of ${name} cannot be read`;
+    if (oldest.timeMs <= coveredFromMs) return [];
+    const time = formatTimestamp(oldest.timeMs);
+    return `the log lines of ${name} reach back only to ${time}`;
+  });
+  const limits: string[] = [];
+  if (oldestMs > fromMs) {
+    limits.push(
+      `this history reaches back only to ${formatTimestamp(oldestMs)}`,
+    );
+  }
+  if (gaps.length > 0) {
+    limits.push(
+      `deletions, trims and other requests may be missing, because only one node logs each: ${
+        gaps.join(", and ")
+      }`,
+    );
+  }
+  if (limits.length === 0) return undefined;
+  return `${
+    limits.join("; ")
+  }. A node keeps its latest log lines, and loses them when it restarts. For the rest, read the agents' logs`;
 }
 
 /**

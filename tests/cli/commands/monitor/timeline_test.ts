@@ -1,6 +1,7 @@
 // Tests of the merged event timeline of `proglog doctor history`.
 
 import assert from "node:assert/strict";
+import { describeCoverage } from "../../../../cli/commands/monitor/explain.ts";
 import { replaceIdsWithNames } from "../../../../cli/commands/monitor/timeline.ts";
 
 Deno.test("replaceIdsWithNames() replaces node IDs with names, except in ID fields", () => {
@@ -10,4 +11,23 @@ Deno.test("replaceIdsWithNames() replaces node IDs with names, except in ID fiel
     ...fields,
     leader: "node-1",
   });
+});
+
+Deno.test("describeCoverage() names the nodes whose requests may be missing", () => {
+  const events = [[0, "a"], [1_000, "b"], [60_000, "c"]].map((
+    [timeMs, node],
+  ) => ({ timeMs, node, message: "ready", fields: {} }));
+  const describe = (nodes: string[], fromMs: number) =>
+    describeCoverage(events, { nodes, fromMs });
+  assert.equal(describe(["a", "b"], 2_000), undefined);
+  assert.equal(describe(["a", "b", "c"], 70_000), undefined);
+  assert.doesNotMatch(describe(["a", "b"], -1), /may be missing/);
+  assert.match(
+    describe(["a", "b", "c", "d"], 2_000),
+    /^deletions, trims and other requests may be missing.*: the log lines of c reach back only to .*, and the log lines of d cannot be read\./,
+  );
+  assert.match(
+    describe(["a", "b", "c"], -1),
+    /^this history reaches back only to .*of c reach back only to/,
+  );
 });

@@ -104,7 +104,7 @@ export async function lookUpDescriptions(
 }
 
 /** Lists the logs, or returns none on a failure, which must not hide the caller's result. */
-async function listLogsIfPossible(
+export async function listLogsIfPossible(
   { logs }: Pick<ProglogClient, "logs">,
 ): Promise<LogInfo[]> {
   try {

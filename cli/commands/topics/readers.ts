@@ -14,7 +14,10 @@ import type {
 import { TERMINAL_PROMPTER } from "../../shared/prompt.ts";
 import { listQueues } from "../../shared/queue_table.ts";
 import { printNotice } from "../../terminal/output.ts";
-import { lookUpPartitions } from "../../shared/partitions.ts";
+import {
+  listLogsIfPossible,
+  lookUpPartitions,
+} from "../../shared/partitions.ts";
 import { QUEUE_NAME_DEFAULT } from "../../../core/text/vocabulary.ts";
 import { toCursorName } from "../../../net/group_cursor_names.ts";
 
@@ -44,6 +47,8 @@ interface PlacedCursor extends CursorInfo {
   readonly topic: string;
   readonly partition: number;
   readonly queue: QueueInfo | undefined;
+  /** The number of records in its partition that an open transaction withholds. */
+  readonly withheldRecords: number;
 }
 
 /** Returns the cursors and queues that match and are visible, of one name or of all. */
@@ -59,18 +64,33 @@ export async function listCursorReaders(
     .filter(({ cursor }) => cursor === (name ?? cursor));
   const logs = infos.map(({ log }) => log);
   const findPartition = await lookUpPartitions(client, logs);
+  const withheld = await countWithheld(client, logs);
   const cursors: PlacedCursor[] = [];
   for (const info of infos) {
     const { log, cursor } = info;
     const { topic, partition } = findPartition(log);
     const queue = queues.get(log)?.find(({ queue }) => queue === cursor);
     if (topics && !selected.has(topic) && !selected.has(log)) continue;
-    cursors.push({ ...info, topic, partition, queue });
+    const withheldRecords = withheld.get(log) ?? 0;
+    cursors.push({ ...info, topic, partition, queue, withheldRecords });
   }
   cursors.sort((a, b) => a.partition - b.partition);
   const toKey = (it: PlacedCursor) => `${it.cursor} ${it.topic} ${!it.queue}`;
   const readers = [...Map.groupBy(cursors, toKey).values()].map(toReader);
   return readers.filter((reader) => reader.kind === (kind ?? reader.kind));
+}
+
+/** Returns the number of withheld records by log. It asks only if there are `logs`. */
+async function countWithheld(
+  client: ProglogClient,
+  logs: readonly string[],
+): Promise<ReadonlyMap<string, number>> {
+  const infos = logs.length === 0 ? [] : await listLogsIfPossible(client);
+  return new Map(
+    infos.map((
+      { name, nextOffset, stableOffset = nextOffset },
+    ) => [name, nextOffset - stableOffset]),
+  );
 }
 
 /**
@@ -128,7 +148,15 @@ function sumLag(cursors: readonly PlacedCursor[]): GroupLag {
     lag.ageMs = Math.max(lag.ageMs, lagMs);
     lag.lostRecords += lostRecords;
   }
-  return { ...lag, timeToLossMs: lossMs === Infinity ? undefined : lossMs };
+  const withheldRecords = cursors.reduce(
+    (sum, it) => sum + it.withheldRecords,
+    0,
+  );
+  return {
+    ...lag,
+    timeToLossMs: lossMs === Infinity ? undefined : lossMs,
+    ...withheldRecords > 0 && { withheldRecords },
+  };
 }
 
 /**

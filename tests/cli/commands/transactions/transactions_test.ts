@@ -175,3 +175,18 @@ Deno.test("groups shows the records that an open transaction withholds", async (
   await producer.commit();
   assert.doesNotMatch((await run("groups")).out, /withheld/);
 });
+
+Deno.test("groups shows the records that are withheld from a cursor", async () => {
+  await using fixture = await start();
+  const { cluster, run } = fixture;
+  await cluster.client.cursors.put({ log: "orders", cursor: "c", offset: 1 });
+  const producer = await fixture.startProducer("import");
+  await producer.send(ORDERS, ["a", "b"]);
+  assert.match((await run("groups")).out, /^c .* 0 \(2 withheld\)/m);
+  assert.match(
+    (await run("groups describe c --kind cursor")).out,
+    /withheld +2 records, by an open transaction/,
+  );
+  await producer.commit();
+  assert.doesNotMatch((await run("groups")).out, /withheld/);
+});

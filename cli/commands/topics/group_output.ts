@@ -76,7 +76,7 @@ export function formatGroupTable(
 }
 
 /** Returns the name of a reader. That of a topic's default queue is the topic. */
-function formatName({ name, kind, topics }: Reader): string {
+export function formatName({ name, kind, topics }: Reader): string {
   if (kind === undefined) return name || '""';
   if (kind === "queue" && name === QUEUE_NAME_DEFAULT) return topics[0]!.topic;
   return parseCursorName(name) ?? name;

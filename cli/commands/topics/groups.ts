@@ -48,6 +48,7 @@ import {
   formatDeletion,
   formatGroupDetails,
   formatGroupTable,
+  formatName,
   formatReset,
   groupSummaryToJson,
   toJson,
@@ -95,7 +96,11 @@ function listCommand(): AnyCommand {
         const ofGroups = new Set(groups.map(({ name }) => toCursorName(name)));
         const others = await listCursorReaders(client, { topic });
         return [...groups, ...others.filter(({ name }) => !ofGroups.has(name))];
-      }).then((all) => all.filter(({ name }) => name.startsWith(prefix)));
+      }).then((all) =>
+        all.filter((it) =>
+          it.name.startsWith(prefix) || formatName(it).startsWith(prefix)
+        )
+      );
       await warnIfFiltered(options, [
         toViewPermission("group", prefix),
         ...toReaderPermissions(["cursor", "queue"], topic),

@@ -172,3 +172,11 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
       },
     );
   }));
+
+Deno.test("groups list --prefix matches the name that the list shows", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("topics create mail", /created/);
+    await expect("queues set mail", /mail/);
+    await expect("groups list --prefix ma", /^mail +queue /m);
+    await expect("groups list --prefix workers", /^mail +queue /m);
+  }));

@@ -187,15 +187,21 @@ export async function findCursorReader(
   const choices = readers.slice(0, 5).map((it) =>
     `--kind ${it.kind} --topic ${it.topics[0]!.topic}`
   );
+  if (isGroup && !TERMINAL_PROMPTER.isInteractive) {
+    printNotice(
+      `in a script, ${
+        quoteName(name)
+      } means a consumer group, so this command uses the group. For another reader of that name, add ${
+        choices.join(" or ")
+      }`,
+    );
+    return undefined;
+  }
   if (isGroup) choices.unshift("--kind group");
   const message = `The name ${quoteName(name)} is ambiguous: choose with ${
     choices.join(" or ")
   }`;
-  if (!isGroup || TERMINAL_PROMPTER.isInteractive) {
-    throw new ProglogError("invalid_argument", message);
-  }
-  printNotice(`${message}. This command uses the group`);
-  return undefined;
+  throw new ProglogError("invalid_argument", message);
 }
 
 /** Reports whether a consumer group exists and is visible. */

@@ -180,3 +180,11 @@ Deno.test("groups list --prefix matches the name that the list shows", () =>
     await expect("groups list --prefix ma", /^mail +queue /m);
     await expect("groups list --prefix workers", /^mail +queue /m);
   }));
+
+Deno.test("a script that names a cursor without --kind is not told of a group", () =>
+  withSecureCluster(async ({ root, run }) => {
+    await root.cursors.put({ log: "default", cursor: "c", offset: 0 });
+    const { err } = await run("groups describe c");
+    assert.match(err, /means a consumer group.* --kind cursor --topic default/);
+    assert.doesNotMatch(err, /ambiguous/);
+  }));

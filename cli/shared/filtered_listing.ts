@@ -26,11 +26,13 @@ const TIMEOUT_MS = 2_000;
 export async function warnIfFiltered(
   options: ClientOptions,
   permissions: readonly ListingPermission[],
+  kind: "list" | "selection" = "list",
 ): Promise<void> {
   const missing = await listMissingGrants(options, permissions);
   if (missing.length === 0) return;
+  const subject = kind === "list" ? "this list" : "the selection";
   printNotice(
-    `this list may be incomplete: it shows only what you are permitted to see, and you lack ${
+    `${subject} may be incomplete: it shows only what you are permitted to see, and you lack ${
       missing.join(", ")
     }`,
   );

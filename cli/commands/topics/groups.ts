@@ -306,6 +306,10 @@ function deleteCommand(): AnyCommand {
       } else if (topic !== undefined || kind !== "group") {
         cmd.error("--topic and --kind require one name, without other filters");
       }
+      if (names.length === 0) {
+        const permission = toViewPermission("group", values.prefix);
+        await warnIfFiltered(options, [permission], "selection");
+      }
       await confirmChange(cmd, async ({ groups }) => {
         const result = await groups.delete(filter, "dry_run");
         if (result.deletedCount === 0) return [];

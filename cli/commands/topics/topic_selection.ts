@@ -15,6 +15,10 @@ import {
   readClientOptions,
 } from "../../options/options.ts";
 import { findPartitionLog, prefixOption } from "../../shared/topic_option.ts";
+import {
+  toViewPermission,
+  warnIfFiltered,
+} from "../../shared/filtered_listing.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addPlanOptions,
@@ -50,7 +54,15 @@ export async function changeTopics(
   if ((prefix === undefined) === (args.length === 0)) {
     command.error("specify either the names of topics or --prefix");
   }
-  await withClient(readClientOptions(command), async (client) => {
+  const options = readClientOptions(command);
+  if (prefix !== undefined) {
+    await warnIfFiltered(
+      options,
+      [toViewPermission("log", prefix)],
+      "selection",
+    );
+  }
+  await withClient(options, async (client) => {
     if (args.length === 1) {
       await confirmPlan(command, () => preview(client, args[0]!));
       return await run(client, args[0]!);

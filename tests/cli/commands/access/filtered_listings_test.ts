@@ -41,3 +41,18 @@ Deno.test("a listing says on stderr that permissions filter it, and names nothin
     assert.match((await run("topics list", user)).err, NOTE);
     assert.equal((await run("topics list shop-", user)).err, "");
   }));
+
+Deno.test("a change by prefix says that permissions may have limited its selection", () =>
+  withSecureCluster(async ({ expect, run }) => {
+    await expect("topics create shop-a", /created/);
+    const token = await expect("users create a --grant all:shop-*", /add/);
+    const user = { env: { PROGLOG_AUTH_TOKEN: token.trim() } };
+    const note = /the selection may be incomplete: /;
+    for (const command of ["topics delete", "groups delete"]) {
+      const line = `${command} --prefix s --dry-run`;
+      assert.match((await run(line, user)).err, note, line);
+      assert.doesNotMatch((await run(line)).err, note, line);
+    }
+    const line = "topics delete --prefix shop- --dry-run";
+    assert.doesNotMatch((await run(line, user)).err, note);
+  }));

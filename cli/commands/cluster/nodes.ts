@@ -33,7 +33,7 @@ import {
   printLine,
   printNotice,
 } from "../../terminal/output.ts";
-import { describeUnfitSuccessors } from "./successors.ts";
+import { describeAbsentVoters, describeUnfitSuccessors } from "./successors.ts";
 
 /** The timeout of the check of the other nodes, so that a slow one does not delay a stop. */
 const SUCCESSOR_TIMEOUT_MS = 2_000;
@@ -149,7 +149,11 @@ async function warnOfSuccessors(
       timeoutMs,
       isQuiet: true,
     });
-    for (const text of describeUnfitSuccessors(snapshot, drained, Date.now())) {
+    const warnings = [
+      ...describeAbsentVoters(snapshot, drained),
+      ...describeUnfitSuccessors(snapshot, drained, Date.now()),
+    ];
+    for (const text of warnings) {
       printNotice(`warning: ${text}; see \`proglog doctor\``);
     }
   } catch (error) {

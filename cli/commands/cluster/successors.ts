@@ -1,4 +1,4 @@
-/** Finds the nodes that would harm clients or backups if they took over from a drained node. */
+/** Finds the nodes that cannot take over from a drained node, or would harm clients or backups. */
 import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 
@@ -18,5 +18,24 @@ export function describeUnfitSuccessors(
     return problems.filter(Boolean).map((problem) =>
       `${node.name} may become the leader, but ${problem}`
     );
+  });
+}
+
+/**
+ * Returns a warning for each voter other than `drained` that is drained or does not respond.
+ * The plan of a drain counts such a voter until the cluster has detected its failure.
+ */
+export function describeAbsentVoters(
+  { nodes }: ClusterSnapshot,
+  drained: string,
+): string[] {
+  return nodes.flatMap(({ name, role, status }) => {
+    if (name === drained || (role !== "voter" && role !== "leader")) return [];
+    if (status === undefined) {
+      return `${name} does not respond, so it may be down too`;
+    }
+    return status.failedChecks.some(({ name }) => name === "not_draining")
+      ? `${name} is drained too, so stop only one node at a time`
+      : [];
   });
 }

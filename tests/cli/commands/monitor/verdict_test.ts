@@ -4,7 +4,10 @@ import {
   isReady,
   isTestingArchive,
 } from "../../../../cli/commands/monitor/health.ts";
-import { describeUnfitSuccessors } from "../../../../cli/commands/cluster/successors.ts";
+import {
+  describeAbsentVoters,
+  describeUnfitSuccessors,
+} from "../../../../cli/commands/cluster/successors.ts";
 import { findProblems } from "../../../../cli/commands/monitor/cluster_findings.ts";
 import { countSpareLeaders } from "../../../../cli/shared/node_problems.ts";
 import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
@@ -180,4 +183,22 @@ Deno.test("a drain warns of the other nodes that would do harm as the leader", (
   assert.match(warnings[0], /^b .* cannot use the archive/);
   assert.match(warnings[1], /^c .* its clock is 24 h ahead/);
   assert.equal(describeUnfitSuccessors(cluster, "b", NOW_MS).length, 1);
+});
+
+Deno.test("a drain warns of the other nodes that are drained or do not respond", () => {
+  const nodes = [
+    { name: "a", role: "leader", status: { failedChecks: [] } },
+    { name: "b", role: "voter", status: undefined },
+    {
+      name: "c",
+      role: "voter",
+      status: { failedChecks: [{ name: "not_draining" }] },
+    },
+    { name: "d", role: "learner", status: undefined },
+  ];
+  assert.deepEqual(describeAbsentVoters({ nodes }, "a"), [
+    "b does not respond, so it may be down too",
+    "c is drained too, so stop only one node at a time",
+  ]);
+  assert.equal(describeAbsentVoters({ nodes }, "c").length, 1);
 });

@@ -39,6 +39,7 @@ import {
   checkTargetNames,
   createLabels,
   getStartOffset,
+  groupByTopic,
   type LogNameMapping,
   type LogSelection,
   restoreLogs,
@@ -91,7 +92,7 @@ import {
 import { formatRecordCount, parseWholeNumber } from "../../text/units.ts";
 import { avoidDeniedTrims } from "./untrimmed_restore.ts";
 import { describeNamedQueue } from "../../shared/queue_names.ts";
-import { parsePartition } from "../../../core/text/vocabulary.ts";
+import { checkPermissions } from "./check_permissions.ts";
 import { describeReaders } from "./restore_readers.ts";
 import { formatNames } from "../../text/names.ts";
 import { describePartialTopics } from "./partial_topics.ts";
@@ -453,7 +454,9 @@ async function restoreSelected(
       const { ledgers, notices } = await planLedgers(context, selections, {
         requiresLedgers,
       });
-      checkTables(context, await checkTargetNames(context, selections));
+      const missing = await checkTargetNames(context, selections);
+      checkTables(context, missing);
+      await checkPermissions(context, selections, new Set(missing));
       return {
         selections,
         skipped,
@@ -507,21 +510,6 @@ async function restoreSelected(
     );
   }
   for (const line of formatRetention(retention)) printEscaped(line);
-}
-
-/** Groups the selected logs by the topic that they are restored as. */
-function groupByTopic(
-  { sections }: BackupContents,
-  selections: readonly LogSelection[],
-): Map<string, LogSelection[]> {
-  const sourceIds = new Map(selections.map(({ log, name }) => [name, log.id]));
-  return Map.groupBy(selections, ({ log, name }) => {
-    const { topic } = parsePartition(name);
-    const [firstId] = sections.topics.findByLog(log.id)?.topic.logIds ?? [];
-    const isPartition = firstId !== undefined &&
-      sourceIds.get(topic) === firstId;
-    return isPartition ? topic : name;
-  });
 }
 
 /** Prints a notice if a log has state that only the restore of a whole cluster brings back. */

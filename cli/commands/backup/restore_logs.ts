@@ -27,6 +27,7 @@ import {
   ORIGIN_LABEL,
   parseOrigin,
 } from "../../../core/cluster/logs/restore_origin.ts";
+import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -34,6 +35,7 @@ import type { LogId } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import { skipRecords } from "../../../core/log/record/record_walk.ts";
+import { parsePartition } from "../../../core/text/vocabulary.ts";
 import type {
   ConsumeBatch,
   LogInfo,
@@ -142,6 +144,21 @@ export function addPartitions(
   const added = new Set(selections.flatMap(partitionsOf).map(keyOf));
   return selections.filter((selection) => !added.has(keyOf(selection)))
     .flatMap((selection) => [selection, ...partitionsOf(selection)]);
+}
+
+/** Groups the selected logs by the topic that they are restored as. */
+export function groupByTopic(
+  { sections }: BackupContents,
+  selections: readonly LogSelection[],
+): Map<string, LogSelection[]> {
+  const sourceIds = new Map(selections.map(({ log, name }) => [name, log.id]));
+  return Map.groupBy(selections, ({ log, name }) => {
+    const { topic } = parsePartition(name);
+    const [firstId] = sections.topics.findByLog(log.id)?.topic.logIds ?? [];
+    const isPartition = firstId !== undefined &&
+      sourceIds.get(topic) === firstId;
+    return isPartition ? topic : name;
+  });
 }
 
 /**
@@ -476,7 +493,7 @@ async function appendBatch(
 
 /**
  * Throws if the records of another writer have moved the end of a target. That is possible
- * after `topics release`, and in a restore without the permission admin.
+ * after `topics release`, and in a topic that the restore could not close.
  */
 function checkNotShifted({ endOffset, nextSourceOffset }: CopyTarget): void {
   if (endOffset > nextSourceOffset) throw foreignRecordError(nextSourceOffset);
@@ -628,12 +645,21 @@ async function restoreTopic(
   { client, contents }: RestoreContext,
   { log, name }: LogSelection,
 ): Promise<void> {
-  const topic = contents.sections.topics.find(log.name);
+  const topic = findAdoptedTopic(contents.sections, log);
   if (topic === undefined) return;
   const partitionCount = topic.logIds.length;
-  if (partitionCount === 1 && topic.configs.size === 0) return;
   const configs = Object.fromEntries(topic.configs);
   await client.logs.adoptTopic({ name, partitionCount, configs });
+}
+
+/** Returns the topic that begins with a log, if it has several partitions or a configuration. */
+export function findAdoptedTopic(
+  { topics }: BackupContents["sections"],
+  log: BackupLog,
+): Topic | undefined {
+  const topic = topics.find(log.name);
+  if (topic === undefined) return undefined;
+  return topic.logIds.length > 1 || topic.configs.size > 0 ? topic : undefined;
 }
 
 /**

@@ -1,0 +1,45 @@
+/** Tests that the restore of a topic checks the caller's permissions before it creates the topic. */
+import assert from "node:assert/strict";
+import { withSecureCluster } from "../../support/secure_cluster.ts";
+
+Deno.test("restore --topic creates no topic that the caller could not complete", () =>
+  withSecureCluster(async ({ expect, run }) => {
+    const createUser = async (line: string) => ({
+      PROGLOG_AUTH_TOKEN: (await expect(`users create ${line}`, /added/))
+        .trim(),
+    });
+    const shop = await createUser("shop --grant produce,consume,create:t-*");
+    const other = await createUser("other --grant produce,consume,create:t-*");
+    const writer = await createUser("writer --grant produce,create:t-*");
+    const team = await createUser("team --grant all:t-*");
+    await expect("topics create t-wide --partitions 2", /created/);
+    await expect("topics create t-read", /created/);
+    await expect("topics create t-plain", /created/);
+    await expect("produce --topic t-read x y", /0/);
+    await expect("consume --topic t-read --group g -n 1", /x/, { env: shop });
+    await expect("queues set t-jobs", /set/);
+    await expect("backup take $D/f", /records/);
+    const refuse = async (topic: string, env: typeof shop, error: RegExp) => {
+      for (const option of ["", " --dry-run"]) {
+        const line = `backup restore $D/f --topic ${topic}=t-copy${option}`;
+        await expect(line, error, { env, code: 1 });
+      }
+      assert.doesNotMatch((await run("topics list")).out, /t-copy/);
+    };
+
+    await refuse("t-read", other, /other lacks consume:group:g\. Nothing was/);
+    await refuse("t-wide", other, /other lacks admin:t-copy/);
+    await refuse("t-plain", writer, /writer lacks consume:t-copy/);
+    await expect("access deny team consume:group:g --yes", /deny/);
+    await refuse("t-read", team, /deny team consume:group:g/);
+    await expect("access grants-only on --yes", /on/);
+    await refuse("t-jobs", other, /consume:queue:t-copy:workers/);
+
+    await expect("access grant other consume:group:g", /added/);
+    await expect("backup restore $D/f --topic t-read=t-a", /restored, 2/, {
+      env: other,
+    });
+    await expect("backup restore $D/f --topic t-jobs=t-b", /restored, 0/, {
+      env: team,
+    });
+  }));

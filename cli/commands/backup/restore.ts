@@ -48,6 +48,7 @@ import {
   toRestoredLog,
 } from "./restore_logs.ts";
 import { findLetterLogId } from "./ended_jobs.ts";
+import { describeFormerOwners } from "./former_owners.ts";
 import { hasJobData, planLedgers } from "./check_ledgers.ts";
 import { isRestorable } from "./restore_queues.ts";
 import { describeMissingStores } from "./stored_jobs.ts";
@@ -460,7 +461,10 @@ async function restoreSelected(
       return {
         selections,
         skipped,
-        notices,
+        notices: [
+          ...notices,
+          ...await describeFormerOwners(context, selections),
+        ],
         retention: await runSelection({
           ...context,
           selections,
@@ -583,7 +587,7 @@ async function runSelection(
   if (unlisted.size > 0) {
     const names = formatNames([...unlisted].map(quoteName), unlisted.size);
     printNotice(
-      `these groups resume at their positions, but without the metadata of their commits, and one that this cluster lacks is not listed until it commits: ${names}. Storing a group's offsets needs a grant on the group`,
+      `these groups resume at their positions, but without the metadata of their commits, and one that this cluster lacks is not listed until it commits: ${names}. You own the positions of such a group, so other users need a grant for them. Storing a group's offsets needs a grant on the group and admin on the topic`,
     );
   }
   const pausable = new Set(

@@ -36,7 +36,11 @@ export async function checkUnambiguous(
   let earlier = await findEarlierState(state, name, options);
   while (earlier !== undefined && choices.length < CHOICES_MAX) {
     const originals = listPartitions(earlier, name);
-    if (!successors.some((copies) => hasAllRecords(copies, originals))) {
+    const { transactions } = earlier.sections;
+    const isCovered = successors.some((copies) =>
+      hasAllRecords(copies, { originals, transactions })
+    );
+    if (!isCovered) {
       choices.unshift(describeChoice(earlier, name));
     }
     successors.push(originals);
@@ -77,21 +81,29 @@ async function findEarlierState(
   return await findRecentState(hasOther, { ...options, index, pointsMax });
 }
 
-/** Reports whether the partitions of a topic were restored from all records of another. */
+/**
+ * Reports whether the partitions of a topic were restored from all records of another.
+ * A restored partition ends before any aborted records that ended the original.
+ */
 function hasAllRecords(
   copies: readonly LogState[],
-  originals: readonly LogState[],
+  { originals, transactions }: Pick<Sections, "transactions"> & {
+    readonly originals: readonly LogState[];
+  },
 ): boolean {
   const origins = copies.map(({ labels }) =>
     parseOrigin(labels.get(ORIGIN_LABEL))
   );
-  return originals.every(({ nextOffset }, partition) =>
+  return originals.every(({ id, nextOffset }, partition) => {
+    const isEnd = (offset: number): boolean =>
+      offset <= nextOffset &&
+      transactions.findVisible(id, offset).from >= nextOffset;
     // A partition without records may still have waiting jobs, unless it never had any.
-    nextOffset === 0 ||
-    origins[partition]?.ancestors.some(({ firstLogId, endOffset }) =>
-      firstLogId === originals[0]!.id && endOffset === nextOffset
-    )
-  );
+    return isEnd(0) ||
+      origins[partition]?.ancestors.some(({ firstLogId, endOffset }) =>
+        firstLogId === originals[0]!.id && isEnd(endOffset)
+      );
+  });
 }
 
 /** Describes the option that selects a state, and the topic in that state. */

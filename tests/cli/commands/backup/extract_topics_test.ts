@@ -447,3 +447,24 @@ Deno.test("restore URL --topic omits aborted, open and superseded records", asyn
   assert.deepEqual(await read(cluster, "m"), ["0 kept", `3 ${large}`]);
   assert.deepEqual(await read(cluster, "k"), ["1 new", "2 only"]);
 });
+
+Deno.test("restore URL --topic restores a topic again whose original ended with aborted records", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  const url = await enableArchive(cluster);
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const producer = await TransactionalProducer.start(kafka, "id");
+  await run(cluster, "topics create pay --partitions 2");
+  await cluster.client.produce(["kept"], { log: "pay" });
+  for (const partition of [0, 1]) {
+    await producer.send({ topic: "pay", partition }, ["no", "no"]);
+  }
+  await producer.abort();
+  await run(cluster, "cluster pack");
+  for (let round = 0; round < 2; round++) {
+    await run(cluster, "topics delete pay --yes");
+    await run(cluster, `backup restore ${url} --topic pay`);
+    assert.deepEqual(await read(cluster, "pay"), ["0 kept"]);
+  }
+});

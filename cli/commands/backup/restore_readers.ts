@@ -47,9 +47,13 @@ export async function restoreReaders(
     const committed = group &&
       sections.consumerGroups.getOffset(group.id, log.id);
     if (committed && committed.offset < 0 && !cursor.holdBytesMax) continue;
-    if (await importOffset(client, restore, { ...cursor, offset })) continue;
-    if (group?.offsets.has(log.id)) restore.onUnlistedGroup?.(group.id);
     const { holdBytesMax } = cursor;
+    if (await importOffset(client, restore, { ...cursor, offset })) {
+      // An import cannot set a hold on retention.
+      if (!holdBytesMax) continue;
+    } else if (committed && committed.offset >= 0) {
+      restore.onUnlistedGroup?.(group.id);
+    }
     await client.cursors.put({
       log: name,
       cursor: cursor.name,
@@ -67,14 +71,13 @@ export async function restoreReaders(
 async function importOffset(
   client: ProglogClient,
   { sections: { consumerGroups }, name }: ReaderRestore,
-  cursor: Pick<CursorState, "name" | "logId" | "holdBytesMax"> & {
+  cursor: Pick<CursorState, "name" | "logId"> & {
     readonly offset: number;
   },
 ): Promise<boolean> {
   const group = consumerGroups.findByCursorName(cursor.name);
   const committed = group && consumerGroups.getOffset(group.id, cursor.logId);
-  // An import cannot set a hold on retention.
-  if (!committed || cursor.holdBytesMax) return false;
+  if (!committed || committed.offset < 0) return false;
   const offsets = [{
     ...parsePartition(name),
     offset: BigInt(cursor.offset),

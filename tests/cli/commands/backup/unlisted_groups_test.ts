@@ -57,3 +57,19 @@ Deno.test("the deletion of a group keeps a position in a topic that the caller m
     assert.equal(deletion.code, 0, deletion.err);
     await expect("consume --topic team-b --group billing -n 1", /^y/);
   }));
+
+Deno.test("restore --topic stores the offsets of a group that holds back retention", () =>
+  withSecureCluster(async ({ expect, run, root }) => {
+    await expect("topics create pay", /created/);
+    await expect("produce --topic pay x y z", /0/);
+    await expect("consume --topic pay --group billing -n 1", /x/);
+    const hold = { cursor: "kafka/billing", holdBytesMax: 1_000 };
+    await root.cursors.put({ ...hold, log: "pay" });
+    await expect("backup take $D/f", /records/);
+    await expect("groups delete billing --yes", /deleted 1 group/);
+    const { err } = await run("backup restore $D/f --topic pay=copy");
+    assert.doesNotMatch(err, /needs a grant/);
+    await expect("groups describe billing", /lag +2 records/);
+    const cursor = await root.cursors.get({ log: "copy", cursor: hold.cursor });
+    assert.deepEqual([cursor.nextOffset, cursor.holdBytesMax], [1, 1_000]);
+  }));

@@ -5,6 +5,7 @@
 import { formatEntryCount } from "../../core/cluster/tables.ts";
 import { quoteName } from "../../core/names.ts";
 import { DAY_MS } from "../../core/timing/time.ts";
+import { parseFullFollowers } from "../../core/text/full_disks.ts";
 import { formatDuration, formatSize } from "../../core/text/units.ts";
 import type { GetStatusResponse } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import type { Json } from "./message_json.ts";
@@ -87,7 +88,7 @@ export function* checkNodeStatus(
   const freeBytes = Number(status.diskFreeBytes);
   const isDiskLow = freeBytes < FREE_BYTES_MIN;
   for (const { name, problem } of status.failedChecks) {
-    const isFull = isDiskLow && name === "disk_writable";
+    const isFull = isDiskLow && name === "disk_writable" && hasFullDisk(status);
     yield {
       ...describeFailedCheck(name),
       ...(isFull && { kind: "low_disk" }),
@@ -97,7 +98,7 @@ export function* checkNodeStatus(
     };
   }
   yield* checkCertificates(status, nowMs);
-  if (isDiskLow && !rejectsAppends(status)) {
+  if (isDiskLow && !hasFullDisk(status)) {
     yield {
       kind: "low_disk",
       summary: `has ${formatSize(freeBytes)} left on its disk`,
@@ -169,17 +170,24 @@ export function countSpareLeaders(
   }[],
 ): number {
   const reachable = voters.flatMap(({ status }) => status ?? []);
-  const fullCount = reachable.filter(rejectsAppends).length;
+  const fullCount = reachable.filter(hasFullDisk).length;
   return fullCount === 0
     ? Infinity
     : Math.max(0, reachable.length - fullCount - 1);
 }
 
-/** Reports whether a node's disk is too full for it to accept appends. */
-export function rejectsAppends(
+/** Reports whether a node's own disk is too full for it to accept appends. */
+export function hasFullDisk(status: Pick<Status, "failedChecks">): boolean {
+  return status.failedChecks.some(({ name }) => name === "disk_writable") &&
+    findFullFollowers(status) === undefined;
+}
+
+/** Returns the names of the followers whose full disks make a leader reject appends. */
+export function findFullFollowers(
   { failedChecks }: Pick<Status, "failedChecks">,
-): boolean {
-  return failedChecks.some(({ name }) => name === "disk_writable");
+): string | undefined {
+  const check = failedChecks.find(({ name }) => name === "disk_writable");
+  return check && parseFullFollowers(check.problem);
 }
 
 function* checkMemory(
@@ -249,7 +257,7 @@ function describeExpiry(daysLeft: number): string {
 function findFillingTransaction(
   { storage, oldestTransaction, failedChecks, diskFreeBytes }: Status,
 ): string | undefined {
-  const isFull = rejectsAppends({ failedChecks });
+  const isFull = hasFullDisk({ failedChecks });
   const isLow = Number(diskFreeBytes) <
     Math.max(FREE_BYTES_MIN, Number(storage?.segmentBytes ?? 0));
   if (storage?.blockingTransaction && (isFull || isLow)) {

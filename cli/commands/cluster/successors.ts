@@ -1,5 +1,6 @@
 /** Finds the nodes that cannot take over from a drained node, or would harm clients or backups. */
 import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
+import { hasFullDisk } from "../../shared/node_problems.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 
 /** Returns a warning for each problem that a node other than `drained` would have as the leader. */
@@ -13,6 +14,8 @@ export function describeUnfitSuccessors(
     const problems = [
       node.status?.storage?.accessError &&
       "it cannot use the archive, so the backup would stop",
+      node.status && hasFullDisk(node.status) &&
+      "its disk is full, so writes would fail",
       wrongClocks.get(node),
     ];
     return problems.filter(Boolean).map((problem) =>

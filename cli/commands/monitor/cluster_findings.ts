@@ -8,7 +8,10 @@ import { describeUnsupportedLevel } from "../../../core/cluster/features/feature
 import { mayHaveOnlyCopy } from "../../../core/text/elections.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { formatDuration } from "../../../core/text/units.ts";
-import { checkNodeStatus } from "../../shared/node_problems.ts";
+import {
+  checkNodeStatus,
+  findFullFollowers,
+} from "../../shared/node_problems.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 import type {
   ClusterSnapshot,
@@ -38,6 +41,11 @@ export function findProblems(
 ): Finding[] {
   const wrongClocks = findWrongClocks(snapshot.nodes, nowMs);
   const nodesInSync = snapshot.nodes.filter((node) => !wrongClocks.has(node));
+  const waitsForSpace = ({ status }: NodeSnapshot): number =>
+    Number(status !== undefined && findFullFollowers(status) !== undefined);
+  const nodes = snapshot.nodes.toSorted((a, b) =>
+    waitsForSpace(a) - waitsForSpace(b)
+  );
   const findings = [
     ...checkLeadership(snapshot),
     ...Array.from(wrongClocks, ([{ name }, problem]): Finding => ({
@@ -48,7 +56,7 @@ export function findProblems(
     })),
     ...checkPossibleLoss(snapshot),
     ...checkPin(snapshot),
-    ...snapshot.nodes.flatMap((node) =>
+    ...nodes.flatMap((node) =>
       checkVersion(node, snapshot) ?? checkNode(node, snapshot, nowMs)
     ),
     ...checkStorage(snapshot, nowMs),

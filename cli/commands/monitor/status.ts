@@ -56,7 +56,8 @@ import { formatTable } from "../../text/table.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import {
   countSpareLeaders,
-  rejectsAppends,
+  findFullFollowers,
+  hasFullDisk,
 } from "../../shared/node_problems.ts";
 import { hasWaitingClients } from "../../shared/kafka_notices.ts";
 import { formatFaultTolerance } from "../../text/units.ts";
@@ -380,9 +381,11 @@ function formatVerdict(
     };
   }
   const leaderStatus = nodes.find(({ name }) => name === leader)?.status;
-  if (leaderStatus !== undefined && rejectsAppends(leaderStatus)) {
+  const fullNodes = leaderStatus &&
+    (hasFullDisk(leaderStatus) ? leader : findFullFollowers(leaderStatus));
+  if (fullNodes !== undefined) {
     const text =
-      `needs attention: writes fail, because the disk of ${leader} is full; ${advice}`;
+      `needs attention: writes fail, because the disk is full on ${fullNodes}; ${advice}`;
     return { text, color: "red" };
   }
   if (findings.length > 0) {

@@ -3,6 +3,7 @@
  * exchange a `StorageReport` with each heartbeat. Versions before 0.3.0 send no
  * reports and ignore those that they receive.
  */
+import { formatFullFollowers } from "../../text/full_disks.ts";
 import { ProglogError } from "../../errors.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { Log } from "../../log/log.ts";
@@ -343,9 +344,7 @@ export class StorageReports {
     }
     return new ProglogError(
       "disk_full",
-      `Cannot append: no majority has space; the disk is full on ${
-        fullNodeNames.join(", ")
-      }`,
+      `Cannot append: ${formatFullFollowers(fullNodeNames)}`,
       { outcome: "not_done" },
     );
   }

@@ -9,7 +9,12 @@ import {
   describeUnfitSuccessors,
 } from "../../../../cli/commands/cluster/successors.ts";
 import { findProblems } from "../../../../cli/commands/monitor/cluster_findings.ts";
-import { countSpareLeaders } from "../../../../cli/shared/node_problems.ts";
+import {
+  countSpareLeaders,
+  findFullFollowers,
+  hasFullDisk,
+} from "../../../../cli/shared/node_problems.ts";
+import { formatFullFollowers } from "../../../../core/text/full_disks.ts";
 import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
 import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
 import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
@@ -97,8 +102,28 @@ Deno.test("findProblems() reports a full disk once, with a remedy for what fills
   assert.match(judgeFull(10n ** 10n)[0].remedy, /10.0 GB.*topics trim/);
 });
 
+Deno.test("a leader with space is not blamed for the full disks of its followers", () => {
+  const rejecting = (problem: string, diskFreeBytes: bigint) => ({
+    diskFreeBytes,
+    failedChecks: [{ name: "disk_writable", problem }],
+  });
+  const full = rejecting("Cannot append: the disk is full", 0n);
+  const reason = formatFullFollowers(["b", "c"]);
+  const leader = rejecting(`Cannot append: ${reason}`, 5n * 10n ** 8n);
+  const { cluster, findings } = judge(leader, full, full);
+  assert.equal(hasFullDisk(leader), false);
+  assert.equal(findFullFollowers(leader), "b, c");
+  assert.deepEqual(findings.map(({ node }) => node), ["b", "c", "a", "a"]);
+  assert.match(findings[2].remedy, /^Appends resume automatically/);
+  assert.deepEqual(describeUnfitSuccessors(cluster, "b", NOW_MS), [
+    "c may become the leader, but its disk is full, so writes would fail",
+  ]);
+});
+
 Deno.test("countSpareLeaders() does not count on a voter with a full disk", () => {
-  const [ok, full] = [[], [{ name: "disk_writable" }]].map((failedChecks) => ({
+  const [ok, full] = [[], [{ name: "disk_writable", problem: "" }]].map((
+    failedChecks,
+  ) => ({
     status: { failedChecks },
   }));
   const clusters = [[ok, ok, ok], [ok, ok, full], [ok, full, full], [

@@ -345,10 +345,15 @@ function formatReport(
   const notices = all.filter(({ isNotice }) => isNotice);
   const passed = all.filter(({ remedy, isNotice }) => !remedy && !isNotice);
   const scope = isPartial ? " in what you are permitted to see" : "";
+  // A notice may concern a client that cannot work, so the headline points to it.
+  const headline: Line = notices.length === 0
+    ? { text: `no problems found${scope}`, color: "green" }
+    : {
+      text: `no problems found${scope}, but read the notices below`,
+      color: "yellow",
+    };
   const sections: Line[][] = [
-    problems.length === 0
-      ? [{ text: `no problems found${scope}`, color: "green" }]
-      : problems.flatMap(formatDiagnosis),
+    problems.length === 0 ? [headline] : problems.flatMap(formatDiagnosis),
     notices.flatMap(formatDiagnosis),
     incidents.length === 0 ? [] : [
       {

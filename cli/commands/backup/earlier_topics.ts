@@ -66,7 +66,8 @@ async function findEarlierState(
   options: RestoreReadOptions,
 ): Promise<ArchivedState | undefined> {
   const partitions = listPartitions(state, name);
-  const { id } = partitions[0]!;
+  // The name may be that of a later partition.
+  const id = state.sections.logs.findId(name)!;
   const hasName = ({ logs }: Sections): boolean => logs.findId(name) === id;
   const hasOther = ({ logs }: Sections): boolean => {
     const other = logs.findId(name);

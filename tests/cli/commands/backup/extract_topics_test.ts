@@ -468,3 +468,14 @@ Deno.test("restore URL --topic restores a topic again whose original ended with 
     assert.deepEqual(await read(cluster, "pay"), ["0 kept"]);
   }
 });
+
+Deno.test("restore URL --topic restores one partition by its stored name", async () => {
+  await using cluster = await TestCluster.start();
+  const url = await enableArchive(cluster);
+  await waitForArchive(cluster, url);
+  await run(cluster, "topics create wide --partitions 2");
+  await cluster.client.produce(["a", "b"], { log: "wide/1" });
+  await run(cluster, "topics delete wide --yes");
+  await run(cluster, `backup restore ${url} --topic wide/1=part`);
+  assert.deepEqual(await read(cluster, "part"), ["0 a", "1 b"]);
+});

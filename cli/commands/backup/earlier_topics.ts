@@ -36,9 +36,9 @@ export async function checkUnambiguous(
   let earlier = await findEarlierState(state, name, options);
   while (earlier !== undefined && choices.length < CHOICES_MAX) {
     const originals = listPartitions(earlier, name);
-    const { transactions } = earlier.sections;
+    const { sections } = earlier;
     const isCovered = successors.some((copies) =>
-      hasAllRecords(copies, { originals, transactions })
+      hasAllRecords(copies, { originals, sections })
     );
     if (!isCovered) {
       choices.unshift(describeChoice(earlier, name));
@@ -88,8 +88,9 @@ async function findEarlierState(
  */
 function hasAllRecords(
   copies: readonly LogState[],
-  { originals, transactions }: Pick<Sections, "transactions"> & {
+  { originals, sections: { logs, transactions } }: {
     readonly originals: readonly LogState[];
+    readonly sections: Sections;
   },
 ): boolean {
   const origins = copies.map(({ labels }) =>
@@ -100,7 +101,9 @@ function hasAllRecords(
       offset <= nextOffset &&
       transactions.findVisible(id, offset).from >= nextOffset;
     // A partition without records may still have waiting jobs, unless it never had any.
-    return isEnd(0) ||
+    // Its ledger may have schedules in any case.
+    const isUnused = isEnd(0) && !logs.ledgers.has(id);
+    return isUnused ||
       origins[partition]?.ancestors.some(({ firstLogId, endOffset }) =>
         firstLogId === originals[0]!.id && isEnd(endOffset)
       );
@@ -110,11 +113,14 @@ function hasAllRecords(
 /** Describes the option that selects a state, and the topic in that state. */
 function describeChoice(state: ArchivedState, name: string): string {
   const { lastIndex, timeMs } = state;
-  const count = listPartitions(state, name)
+  const partitions = listPartitions(state, name);
+  const count = partitions
     .reduce((sum, log) => sum + log.nextOffset - log.startOffset, 0);
+  const hasLedger = state.sections.logs.ledgers.has(partitions[0]!.id);
+  const rest = count === 0 && hasLedger ? " but job data" : "";
   return `--to-entry ${lastIndex} for the one with ${
     formatRecordCount(count)
-  } at ${formatIsoTime(timeMs)}`;
+  }${rest} at ${formatIsoTime(timeMs)}`;
 }
 
 /** Like `findLastState`, from an entry. A state that cannot be restored counts as none. */

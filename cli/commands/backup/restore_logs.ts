@@ -431,15 +431,16 @@ async function completeLogs(
   options: RestoreLogsOptions,
   endOffsets: ReadonlyMap<LogId, number>,
 ): Promise<string[]> {
-  const { client, contents, selections } = options;
+  const { client, contents, selections, ledgers } = options;
   const paused: string[] = [];
   // Kafka clients wait for partition 0, so it comes last.
   for (const selection of selections.toReversed()) {
     const { log, name } = selection;
     const endOffset = endOffsets.get(log.id) ?? getStartOffset(log);
+    const isUnused = endOffset === 0 && !ledgers.has(log.id);
     const labels = {
       [positionLabel(toSourceId(contents, log))]: "",
-      ...labelOrigin(options, selection, endOffset || undefined),
+      ...labelOrigin(options, selection, isUnused ? undefined : endOffset),
     };
     const altered = await client.logs.alter(name, { labels });
     if (altered.log.labels[PAUSE_LABEL] === CONFIRMED) paused.unshift(name);
@@ -458,7 +459,7 @@ function labelOrigin(
   endOffset: number | undefined,
 ): Record<string, string> {
   if (status === undefined) return {};
-  // A log that never had a record has the label only as the mark of `markFilled`.
+  // A log without records and without a ledger has the label only as the mark of `markFilled`.
   if (endOffset === undefined) return { [ORIGIN_LABEL]: "" };
   const isSameCluster = status.clusterId === head.clusterId;
   const firstLogId = sections.topics.findByLog(log.id)?.topic.logIds[0] ??

@@ -479,3 +479,32 @@ Deno.test("restore URL --topic restores one partition by its stored name", async
   await run(cluster, `backup restore ${url} --topic wide/1=part`);
   assert.deepEqual(await read(cluster, "part"), ["0 a", "1 b"]);
 });
+
+Deno.test("restore URL --topic offers an earlier topic that has only a schedule", async () => {
+  await using cluster = await TestCluster.start();
+  const url = await enableArchive(cluster);
+  await waitForArchive(cluster, url);
+  const restore = `backup restore ${url} --topic mail`;
+  const queue = cluster.client.queue("mail");
+  await queue.schedule("leap", { cron: "0 0 29 2 *" });
+  await run(cluster, "topics delete mail --yes");
+  await cluster.create("mail");
+  await run(cluster, "topics delete mail --yes");
+  const [, index] = /several topics .*? --to-entry (\d+)/
+    .exec(await fail(cluster, restore));
+  await run(cluster, `${restore} --to-entry ${index}`);
+  assert.deepEqual((await queue.schedules()).map(({ id }) => id), ["leap"]);
+});
+
+Deno.test("restore URL --topic restores a topic again that has only a schedule", async () => {
+  await using cluster = await TestCluster.start();
+  const url = await enableArchive(cluster);
+  await waitForArchive(cluster, url);
+  const queue = cluster.client.queue("mail");
+  await queue.schedule("leap", { cron: "0 0 29 2 *" });
+  for (let round = 0; round < 2; round++) {
+    await run(cluster, "topics delete mail --yes");
+    await run(cluster, `backup restore ${url} --topic mail`);
+    assert.deepEqual((await queue.schedules()).map(({ id }) => id), ["leap"]);
+  }
+});

@@ -48,6 +48,7 @@ import {
   toRestoredLog,
 } from "./restore_logs.ts";
 import { findLetterLogId } from "./ended_jobs.ts";
+import { describeForeignLetters } from "./foreign_letters.ts";
 import { describeFormerOwners } from "./former_owners.ts";
 import { hasJobData, planLedgers } from "./check_ledgers.ts";
 import { isRestorable } from "./restore_queues.ts";
@@ -458,20 +459,18 @@ async function restoreSelected(
       const missing = await checkTargetNames(context, selections);
       checkTables(context, missing);
       await checkPermissions(context, selections, new Set(missing));
-      return {
+      const owners = await describeFormerOwners(context, selections);
+      const retention = await runSelection({
+        ...context,
         selections,
-        skipped,
-        notices: [
-          ...notices,
-          ...await describeFormerOwners(context, selections),
-        ],
-        retention: await runSelection({
-          ...context,
-          selections,
-          stored,
-          ledgers,
-        }),
-      };
+        stored,
+        ledgers,
+      });
+      const letters = isDryRun
+        ? []
+        : await describeForeignLetters(client, selections);
+      const lines = [...notices, ...owners, ...letters];
+      return { selections, skipped, notices: lines, retention };
     },
   );
   for (const selection of selections) printOmissions(contents, selection);

@@ -1,0 +1,39 @@
+/** Tests the restore of a queue beside the dead letters of its deleted topic. */
+import assert from "node:assert/strict";
+import { TestCluster } from "../../support/cluster.ts";
+
+async function run(cluster: TestCluster, line: string): Promise<string> {
+  const { code, out, err } = await cluster.run(line.split(" "));
+  assert.equal(code, 0, err);
+  return out + err;
+}
+
+Deno.test("restore --topic reports the letters of jobs that died after the backup", async () => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+  const file = `${cluster.directory}/f`;
+  const queue = client.queue("mail", { attemptsMax: 1 });
+  const kill = async (...ids: string[]) => {
+    const worker = queue.work(() => Promise.reject(new Error("no")));
+    for (const id of ids) await assert.rejects(queue.waitFor(id));
+    await worker.close();
+  };
+  await queue.add("before", { id: "before" });
+  await kill("before");
+  await queue.add("open", { id: "open" });
+  await run(cluster, `backup take ${file}`);
+  await queue.add("added", { id: "added" });
+  await kill("open", "added");
+  await run(cluster, "topics delete mail --yes");
+  const restore = `backup restore ${file} --topic mail`;
+  assert.doesNotMatch(await run(cluster, `${restore}=copy`), /warning/);
+  assert.match(
+    await run(cluster, restore),
+    /warning: queue mail also lists 2 dead jobs .* `proglog queues jobs mail --state dead`/,
+  );
+
+  // Without the letters that the warning names, each restored job is there once.
+  await run(cluster, "queues discard mail 1 2 --letter --yes");
+  await run(cluster, "queues retry mail --all dead --yes");
+  assert.deepEqual(await cluster.values("mail"), ['"before"', '"open"']);
+});

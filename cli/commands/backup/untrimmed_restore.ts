@@ -8,6 +8,7 @@ import type { ProglogClient } from "../../../net/client/client.ts";
 import type { BackupLog } from "./read_backup.ts";
 import {
   getStartOffset,
+  groupByTopic,
   type LogSelection,
   type SelectionContext,
 } from "./restore_logs.ts";
@@ -19,19 +20,17 @@ export async function avoidDeniedTrims(
   },
   selections: readonly LogSelection[],
 ): Promise<LogSelection[]> {
-  const decisions = new Map<string, boolean>();
-  const adapted: LogSelection[] = [];
-  for (const selection of selections) {
-    const { log, name } = selection;
-    const partition = contents.sections.topics.findByLog(log.id)?.partition;
-    const topic = partition ? name.slice(0, name.lastIndexOf("/")) : name;
-    if (getStartOffset(log) > 0 && !decisions.has(topic)) {
-      decisions.set(topic, await mayTrim(client, topic));
-    }
-    const isDenied = getStartOffset(log) > 0 && !decisions.get(topic);
-    adapted.push(isDenied ? { ...selection, log: withGap(log) } : selection);
+  const denied = new Set<LogSelection>();
+  for (const [topic, partitions] of groupByTopic(contents, selections)) {
+    const trimmed = partitions.filter(({ log }) => getStartOffset(log) > 0);
+    if (trimmed.length === 0 || await mayTrim(client, topic)) continue;
+    for (const selection of trimmed) denied.add(selection);
   }
-  return adapted;
+  return selections.map((selection) =>
+    denied.has(selection)
+      ? { ...selection, log: withGap(selection.log) }
+      : selection
+  );
 }
 
 /** Reports whether the caller may trim a topic. If the cluster cannot tell, it may. */

@@ -43,3 +43,14 @@ Deno.test("restore --topic creates no topic that the caller could not complete",
       env: team,
     });
   }));
+
+Deno.test("restore --topic checks the permission to trim on the new name of a partition", () =>
+  withSecureCluster(async ({ expect }) => {
+    const line = "users create shop --grant produce,consume,create:foo";
+    const env = { PROGLOG_AUTH_TOKEN: (await expect(line, /added/)).trim() };
+    await expect("topics create t --partitions 2", /created/);
+    await expect("produce --topic t --partition 1 x y", /0/);
+    await expect("topics trim t --partition 1 --before 1 --yes", /1/);
+    await expect("backup take $D/f", /records/);
+    await expect("backup restore $D/f --topic t/1=foo", /restored, 1/, { env });
+  }));

@@ -16,9 +16,11 @@ import { quoteForShell } from "../../text/command_line.ts";
 import type { BackupContents } from "./read_backup.ts";
 import {
   findAdoptedTopic,
+  getStartOffset,
   groupByTopic,
   type LogSelection,
 } from "./restore_logs.ts";
+import { hasProgress } from "./restore_queues.ts";
 
 /** An action on a topic, or on one of its readers. */
 interface Permission {
@@ -60,11 +62,16 @@ export async function checkPermissions(
     }
     if (missing.length === 0) continue;
     const grant = [user, ...missing].map(quoteForShell).join(" ");
+    // A denial does not tell whether the name is reserved.
+    const hasReader = missing.some((text) => needed.get(text)!.resource.log);
+    const note = hasReader
+      ? " (a cursor or queue with a reserved name needs create as well)"
+      : "";
     throw new ProglogError(
       "permission_denied",
       `Cannot restore topic ${quoteName(topic)}: ${user} lacks ${
         missing.join(", ")
-      }. Nothing was changed`,
+      }${note}. Nothing was changed`,
       { details: { grant } },
     );
   }
@@ -113,7 +120,9 @@ function* listPermissions(
 function* listReaderPermissions(
   { consumerGroups, queues }: Sections,
   cursor: CursorState,
-  { topic, omitsQueues }: LogSelection & { readonly topic: string },
+  { topic, log: source, omitsQueues, ended }: LogSelection & {
+    readonly topic: string;
+  },
 ): Generator<Permission> {
   const { name } = cursor;
   const group = consumerGroups.findByCursorName(name)?.id ??
@@ -129,7 +138,17 @@ function* listReaderPermissions(
   if (queue === undefined) return;
   const resource = { kind: "queue", name, log } as const;
   yield { action: "consume", resource };
-  if (queues.pauses.has(queue)) yield { action: "admin", resource };
+  // Under "grants-only", the creator of a queue needs a grant to change it.
+  const range = {
+    fromOffset: getStartOffset(source),
+    endOffset: source.nextOffset,
+  };
+  if (
+    queues.pauses.has(queue) ||
+    hasProgress(queue, range, ended?.get(queue) ?? [])
+  ) {
+    yield { action: "admin", resource };
+  }
 }
 
 /** Resolves to the decision that denies a permission, unless the cluster cannot tell. */

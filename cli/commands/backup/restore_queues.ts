@@ -1,6 +1,7 @@
 /** Recreates the work queues of one restored log, with their settings and progress. */
 import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import { hasStoredJobs } from "../../../core/cluster/queues/store_state.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import type { OffsetRange } from "../../../core/pack/run.ts";
 import type { JobDiscard } from "../../../net/client/jobs.ts";
@@ -123,6 +124,18 @@ export function isRestorable(
   if (isStored) return true;
   return offset < endOffset &&
     (record !== undefined || offset >= Math.max(fromOffset, store.startOffset));
+}
+
+/** Reports whether the restore of a queue imports finished, failed or stored jobs. */
+export function hasProgress(
+  queue: QueueState,
+  range: OffsetRange,
+  ended: readonly EndedJob[],
+): boolean {
+  const jobs = ended.filter((job) => isRestorable(job, queue, range));
+  const { finished, failed } = listProgress(queue, range, jobs);
+  return finished.length + failed.length + toStoredJobs(jobs).length > 0 ||
+    hasStoredJobs(queue.store);
 }
 
 /** Returns the dead jobs that bring their own record, as waiting jobs that `endJobs` ends. */

@@ -54,3 +54,44 @@ Deno.test("restore --topic checks the permission to trim on the new name of a pa
     await expect("backup take $D/f", /records/);
     await expect("backup restore $D/f --topic t/1=foo", /restored, 1/, { env });
   }));
+
+Deno.test("restore --topic checks the permission to import the progress of a queue", () =>
+  withSecureCluster(async ({ expect, run }) => {
+    const line = "users create shop --grant produce,consume,create:t-*";
+    const env = { PROGLOG_AUTH_TOKEN: (await expect(line, /added/)).trim() };
+    for (const topic of ["t-idle", "t-busy"]) {
+      await expect(`queues set ${topic}`, /set/);
+      await expect(`produce --topic ${topic} x y`, /0/);
+    }
+    await expect("queues discard t-busy 0 --yes", /discarded/);
+    await expect("backup take $D/f", /records/);
+    const restore = "backup restore $D/f --topic";
+    await expect(`${restore} t-busy=t-a`, /restored, 2/, { env });
+
+    await expect("access grants-only on --yes", /on/);
+    await expect(
+      "access grant shop consume:cursor:t-*:workers consume:queue:t-*:workers",
+      /added/,
+    );
+    await expect(`${restore} t-idle=t-b`, /restored, 2/, { env });
+    await expect(
+      `${restore} t-busy=t-copy`,
+      /lacks admin:queue:t-copy:workers/,
+      {
+        env,
+        code: 1,
+      },
+    );
+    assert.doesNotMatch((await run("topics list")).out, /t-copy/);
+    await expect("access grant shop admin:queue:t-copy:workers", /added/);
+    await expect(`${restore} t-busy=t-copy`, /restored, 2/, { env });
+
+    await expect("users create other", /added/);
+    await expect("access grant other create:cursor:t-*:workers", /added/);
+    await expect(`${restore} t-idle=t-c`, /reserved name needs create/, {
+      env,
+      code: 1,
+    });
+    await expect("access grant shop create:cursor:t-c:workers", /added/);
+    await expect(`${restore} t-idle=t-c`, /restored, 2/, { env });
+  }));

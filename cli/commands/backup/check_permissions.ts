@@ -16,7 +16,6 @@ import { quoteForShell } from "../../text/command_line.ts";
 import type { BackupContents } from "./read_backup.ts";
 import {
   findAdoptedTopic,
-  getStartOffset,
   groupByTopic,
   type LogSelection,
 } from "./restore_logs.ts";
@@ -140,7 +139,7 @@ function* listReaderPermissions(
   yield { action: "consume", resource };
   // Under "grants-only", the creator of a queue needs a grant to change it.
   const range = {
-    fromOffset: getStartOffset(source),
+    fromOffset: source.firstOffset,
     endOffset: source.nextOffset,
   };
   if (

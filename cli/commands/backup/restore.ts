@@ -38,7 +38,6 @@ import {
   addPartitions,
   checkTargetNames,
   createLabels,
-  getStartOffset,
   groupByTopic,
   type LogNameMapping,
   type LogSelection,
@@ -531,7 +530,7 @@ function* describeDeadJobs(
   contents: BackupContents,
   { log, ended }: LogSelection,
 ): Generator<string> {
-  const range = { fromOffset: getStartOffset(log), endOffset: Infinity };
+  const range = { fromOffset: log.firstOffset, endOffset: Infinity };
   for (const [queue, jobs] of ended ?? []) {
     const title = describeNamedQueue({ log: log.name, queue: queue.name });
     const dead = jobs.filter(({ state }) => state === "dead");

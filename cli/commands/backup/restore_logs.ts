@@ -231,7 +231,7 @@ export async function addJobs(
   const complete = (selection: LogSelection): LogSelection => {
     const queues = listQueues(selection);
     // Copied letters describe the dead jobs of a log that still has all their records.
-    const keepsLetters = getStartOffset(selection.log) === 0 &&
+    const keepsLetters = selection.log.firstOffset === 0 &&
       findLetterSelection({ ...backup, selections }, selection) !== undefined;
     const ended = new Map(queues.map((queue) => [
       queue,
@@ -342,11 +342,11 @@ async function fillLogs(
   );
   for (const selection of new Set([...letterLogs, ...selections])) {
     // The restored log ends before any aborted records that ended the original.
-    const fromOffset = getStartOffset(selection.log);
-    const range = {
-      fromOffset,
-      endOffset: endOffsets.get(selection.log.id) ?? fromOffset,
-    };
+    const { log } = selection;
+    const endOffset = endOffsets.get(log.id) ?? getStartOffset(log);
+    // A queue would report trimmed jobs as done if it began in the gap that replaces them.
+    const fromOffset = Math.min(log.firstOffset, endOffset);
+    const range = { fromOffset, endOffset };
     await restoreReaders(client, {
       ...selection,
       onUnlistedGroup: options.onUnlistedGroup,

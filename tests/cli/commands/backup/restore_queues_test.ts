@@ -1,5 +1,7 @@
 /** Tests the restore of a queue beside the dead letters of its deleted topic. */
 import assert from "node:assert/strict";
+import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
+import { TransactionalProducer } from "../../../support/transactional_producer.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
 async function run(cluster: TestCluster, line: string): Promise<string> {
@@ -36,4 +38,45 @@ Deno.test("restore --topic reports the letters of jobs that died after the backu
   await run(cluster, "queues discard mail 1 2 --letter --yes");
   await run(cluster, "queues retry mail --all dead --yes");
   assert.deepEqual(await cluster.values("mail"), ['"before"', '"open"']);
+});
+
+Deno.test("restore --topic does not report a trimmed job as done in a topic with gaps", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  const file = `${cluster.directory}/f`;
+  const queue = cluster.client.queue("mail");
+  for (const id of ["dead", "skipped", "open"]) await queue.add(id, { id });
+  await run(cluster, "queues set mail");
+  await run(cluster, "queues discard mail 0 --yes");
+  await run(cluster, "topics trim mail --before 2 --yes");
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const producer = await TransactionalProducer.start(kafka, "id");
+  await producer.send({ topic: "mail" }, ["aborted"]);
+  await producer.abort();
+  await queue.add("last", { id: "last" });
+  await run(cluster, `backup take ${file}`);
+  for (const [log, letters] of [["a", ""], ["b", ",mail.dead=b.dead"]]) {
+    await run(cluster, `backup restore ${file} --topic mail=${log}${letters}`);
+    const copy = cluster.client.queue(log);
+    const worker = copy.work(() => undefined);
+    await copy.waitFor("last");
+    await worker.close();
+    const { out, err } = await cluster.run([
+      "queues",
+      "show",
+      log,
+      "--id",
+      "skipped",
+    ]);
+    assert.match(out + err, /Cannot tell whether job 1 has run/);
+    assert.match(
+      await run(cluster, `queues show ${log} --id dead`),
+      /state +dead/,
+    );
+    assert.match(
+      await run(cluster, `queues retry ${log} --all dead --yes`),
+      /retried job 0 /,
+    );
+  }
 });

@@ -45,6 +45,9 @@ export function findHint(error: ProglogError, commandName = ""): string {
   }
   const changesJobs = ["queues retry", "queues discard"].includes(commandName);
   if (changesJobs && isOutcomeUnknown) return CHANGED_JOBS_HINT;
+  if ("transfer_target" in error.details) {
+    return "`proglog status` shows the leader and the state of each node";
+  }
   if (commandName === "copy" && error.details.kind === "missing_key") {
     return KEYLESS_COPY_HINT;
   }

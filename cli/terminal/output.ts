@@ -15,7 +15,7 @@ import {
   writeStream,
 } from "../../net/os/terminal.ts";
 import { AssertionError } from "../../core/assert.ts";
-import { isProglogError } from "../../core/errors.ts";
+import { isProglogError, type ProglogError } from "../../core/errors.ts";
 import { escapeInvisible } from "../../core/names.ts";
 import { findHint } from "./hints.ts";
 
@@ -133,7 +133,7 @@ export function printNotice(text: string): void {
 export function describeFailure(error: unknown, commandName = ""): Failure {
   if (isProglogError(error)) {
     return {
-      text: formatError(error.message, findHint(error, commandName)),
+      text: formatError(formatMessage(error), findHint(error, commandName)),
       exitCode: EXIT.failed,
     };
   }
@@ -148,6 +148,16 @@ export function describeFailure(error: unknown, commandName = ""): Failure {
       `proglog: ${summary}, which is a bug in proglog. Please report it with this output:\n${stack}`,
     exitCode: EXIT.failed,
   };
+}
+
+/** Returns the message of an error as the CLI prints it. */
+function formatMessage({ message, details }: ProglogError): string {
+  // Nodes report the leader's `unavailable` as a lost connection. The details of a
+  // failed transfer show that the leader has responded.
+  if ("transfer_target" in details) {
+    return message.replace(/^.*lost the connection to the leader: /, "");
+  }
+  return message;
 }
 
 function formatError(summary: string, hint: string): string {

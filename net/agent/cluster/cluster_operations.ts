@@ -102,7 +102,7 @@ export async function transferLeader(
     throw new ProglogError(
       "unavailable",
       `${messagePrefix}: it is still fetching records that it lacks`,
-      { outcome: "not_done" },
+      { outcome: "not_done", details: { transfer_target: target } },
     );
   }
   if (healthReport !== undefined) {
@@ -160,7 +160,7 @@ async function waitForContact(
   throw new ProglogError(
     "unavailable",
     `${messagePrefix}: it did not respond for ${TRANSFER_TIMEOUT_MS} ms`,
-    { outcome: "not_done" },
+    { outcome: "not_done", details: { transfer_target: target } },
   );
 }
 
@@ -182,17 +182,21 @@ async function waitForLeader(
   if (await waitUntil(host, () => replica.leadership.leaderId === target)) {
     return { id: target, name: getName(target) };
   }
-  const failure = `did not take over in ${formatDuration(TRANSFER_TIMEOUT_MS)}`;
-  if (replica.leadership.leaderId !== replica.nodeId) {
-    throw new ProglogError("unavailable", `Node ${getName(target)} ${failure}`);
-  }
-  // Clients would report `unavailable` as a lost connection.
-  throw invalidArgumentError(
+  const leaderNote = replica.leadership.leaderId === replica.nodeId
+    ? `, and ${
+      getName(replica.nodeId)
+    } still leads. A drained node does not take over`
+    : "";
+  const failure = `it did not take over in ${
+    formatDuration(TRANSFER_TIMEOUT_MS)
+  }`;
+  // The detail lets the CLI tell this error from a lost connection, which has the same code.
+  throw new ProglogError(
+    "unavailable",
     `Cannot transfer leadership to node ${
       getName(target)
-    }: it ${failure}, and ${
-      getName(replica.nodeId)
-    } still leads. A drained node does not take over; see \`proglog status\``,
+    }: ${failure}${leaderNote}`,
+    { details: { transfer_target: target } },
   );
 }
 

@@ -3,6 +3,10 @@
 import assert from "node:assert/strict";
 import { AssertionError } from "../../../core/assert.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import {
+  leaderConnectionLostError,
+  toCallerError,
+} from "../../../core/outcomes.ts";
 import { describeFailure, toSafeJson } from "../../../cli/terminal/output.ts";
 
 Deno.test("describeFailure() returns the error and a hint on one line", () => {
@@ -115,5 +119,19 @@ Deno.test("describeFailure() suggests a local read only to a command that can ma
       "consume",
       "get",
     ]);
+  }
+});
+
+Deno.test("describeFailure() does not present a failed transfer as a lost connection", () => {
+  const message = "Cannot transfer leadership to node b: it did not take over";
+  const error = new ProglogError("unavailable", message, {
+    details: { transfer_target: "b" },
+  });
+  const forwarded = toCallerError(leaderConnectionLostError(error), "no");
+  for (const failure of [error, forwarded]) {
+    assert.equal(
+      describeFailure(failure, "cluster transfer-leader").text,
+      `proglog: ${message}. \`proglog status\` shows the leader and the state of each node`,
+    );
   }
 });

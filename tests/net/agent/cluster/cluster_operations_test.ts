@@ -157,7 +157,8 @@ Deno.test("transferLeader() says that it still leads if the target does not take
     members: [],
   });
   await time.settled(assert.rejects(transfer, {
-    code: "invalid_argument",
+    code: "unavailable",
+    details: { transfer_target: "b" },
     message: /to node log2: it did not take over in 5 s, and log1 still leads/,
   }));
 });

@@ -413,7 +413,8 @@ function formatVerdict(
     };
 }
 
-function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
+/** Formats the lines that name the leader and count the voters. */
+export function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
   const { clusterId, log, leader, unreachableLeader, nodes } = snapshot;
   const voters = nodes.filter(({ role }) =>
     role === "voter" || role === "leader"
@@ -429,13 +430,14 @@ function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
     : faultToleranceLeft + majority(voters.length);
   const cluster = `cluster ${clusterId || "none"}`;
   const voterSummary = `${upCount} of ${voters.length} voters up`;
+  const reachability: Line = {
+    text: `${reachable} of ${voters.length} voters reachable`,
+    color: "yellow",
+  };
   if (unreachableLeader !== undefined) {
     return [
       { text: `${cluster}, led by ${unreachableLeader}, term ${term}` },
-      {
-        text: `${reachable} of ${voters.length} voters reachable`,
-        color: "yellow",
-      },
+      reachability,
     ];
   }
   if (leader === undefined) {
@@ -445,11 +447,19 @@ function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
     ];
   }
   const leadershipDuration = formatDuration(Number(log?.ledForMs ?? 0));
+  const leadership = {
+    text:
+      `${cluster}, led by ${leader} for ${leadershipDuration}, term ${term}`,
+  };
+  // The leader counts a crashed voter until its contact times out. This client cannot
+  // tell such a voter from one that only the leader can reach.
+  const respondedCount =
+    voters.filter(({ status, certificateError }) =>
+      status !== undefined || certificateError !== undefined
+    ).length;
+  if (respondedCount < upCount) return [leadership, reachability];
   return [
-    {
-      text:
-        `${cluster}, led by ${leader} for ${leadershipDuration}, term ${term}`,
-    },
+    leadership,
     {
       text: `${voterSummary}, tolerates ${
         formatFaultTolerance(

@@ -15,6 +15,7 @@ import {
   hasFullDisk,
 } from "../../../../cli/shared/node_problems.ts";
 import { formatFullFollowers } from "../../../../core/text/full_disks.ts";
+import { formatHeadlines } from "../../../../cli/commands/monitor/status.ts";
 import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
 import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
 import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
@@ -226,4 +227,23 @@ Deno.test("a drain warns of the other nodes that are drained or do not respond",
     "c is drained too, so stop only one node at a time",
   ]);
   assert.equal(describeAbsentVoters({ nodes }, "c").length, 1);
+});
+
+Deno.test("formatHeadlines() does not count a voter as up that has not responded", () => {
+  const { nodes: [a, b, c] } = judge({}, {}, {}).cluster;
+  const formatVoters = (last: object, faultToleranceLeft: number) =>
+    formatHeadlines(
+      {
+        nodes: [a, b, last],
+        leader: "a",
+        log: { raft: { faultToleranceLeft } },
+      } as never,
+    )[1].text;
+  const silent = { ...c, status: undefined };
+  assert.equal(
+    formatVoters(c, 1),
+    "3 of 3 voters up, tolerates 1 more failure",
+  );
+  assert.equal(formatVoters(silent, 1), "2 of 3 voters reachable");
+  assert.match(formatVoters(silent, 0), /^2 of 3 voters up, tolerates/);
 });

@@ -1,7 +1,11 @@
 /** Finds the outages of nodes in the log events of the other nodes. */
 import { formatDuration } from "../../../core/text/units.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
-import { MEMBER_FAILED, MEMBER_JOINED } from "./leaderless_periods.ts";
+import {
+  MEMBER_GONE_MESSAGES,
+  MEMBER_JOINED,
+  MEMBER_LEFT,
+} from "./leaderless_periods.ts";
 import type { Explanation } from "./explanation.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 
@@ -10,11 +14,11 @@ const GOSSIP_DELAY_MS = 5_000;
 /** The longest time by which a new process can precede the report of the old one's failure. */
 const RESTART_DELAY_MS = 10_000;
 
-/** The first report that a node has failed, and the first that it is back. */
+/** The first report that a node has failed or left, and the first that it is back. */
 interface Outage {
   readonly node: string;
   readonly start: TimelineEvent;
-  /** The reports of the failure by all nodes, including `start`. */
+  /** The reports of the same kind by all nodes, including `start`. */
   readonly reports: TimelineEvent[];
   end?: TimelineEvent;
 }
@@ -42,10 +46,10 @@ function findOutages(events: readonly TimelineEvent[]): Outage[] {
   for (const event of events) {
     const node = String(event.fields["member"]);
     const outage = ongoing.get(node);
-    if (outage === undefined && event.message === MEMBER_FAILED) {
+    if (outage === undefined && MEMBER_GONE_MESSAGES.has(event.message)) {
       outages.push({ node, start: event, reports: [event] });
       ongoing.set(node, outages.at(-1)!);
-    } else if (outage !== undefined && event.message === MEMBER_FAILED) {
+    } else if (outage !== undefined && event.message === outage.start.message) {
       outage.reports.push(event);
     } else if (outage !== undefined && event.message === MEMBER_JOINED) {
       outage.end = event;
@@ -105,9 +109,20 @@ function describeOutage(
   const duration = end === undefined
     ? ""
     : ` for at least ${formatDuration(end.timeMs - start.timeMs)}`;
-  if (
-    isOneSided(outage, timeline) && !hasReturnedEmpty(outage, timeline.events)
-  ) {
+  const isEmptied = hasReturnedEmpty(outage, timeline.events);
+  if (start.message === MEMBER_LEFT && !isEmptied) {
+    const absence = end === undefined
+      ? "reported as having left"
+      : `away${duration}`;
+    return {
+      timeMs: start.timeMs,
+      incident: `${outage.node} was ${absence}`,
+      // Gossip reports both in the same way.
+      cause: "it was shut down gracefully, or removed from the cluster",
+      evidence,
+    };
+  }
+  if (isOneSided(outage, timeline) && !isEmptied) {
     return {
       timeMs: start.timeMs,
       incident: `${start.node} could not reach ${outage.node}${duration}`,

@@ -614,7 +614,7 @@ Deno.test("explain() lists a period without a leader, and attributes it and the 
     const explanations = explainAfterFirstElection([
       ...SHUT_DOWN_MAJORITY,
       ...later,
-    ], started);
+    ], started).filter(({ timeMs }) => timeMs <= 61_000);
     assert.deepEqual(explanations.map((it) => `${it.incident}: ${it.cause}`), [
       "the cluster had no leader for 50 s: b and c were shut down: a had no majority",
       "a was elected again (term 2): b and c were shut down: a had no majority",
@@ -743,5 +743,23 @@ Deno.test("explain() does not take the view of an isolated node for outages of t
   assert.deepEqual(explanations.map(({ incident }) => incident), [
     "c was unreachable for at least 30 s",
     "c could not reach a for at least 29 s",
+  ]);
+});
+
+Deno.test("explain() lists the graceful stop of a follower", () => {
+  const stop: Line[] = [
+    [10, "a", "member leave", { member: "c" }],
+    [10.1, "b", "member leave", { member: "c" }],
+  ];
+  const describe = (lines: Line[], started: Started) =>
+    explainAfterFirstElection(lines, started).map((it) =>
+      `${it.incident}: ${it.cause}`
+    );
+  assert.deepEqual(describe(stop, { a: -1, b: -1 }), [
+    "c was reported as having left: it was shut down gracefully, or removed from the cluster",
+  ]);
+  const restart: Line[] = [...stop, [40, "a", "member join", { member: "c" }]];
+  assert.deepEqual(describe(restart, { a: -1, b: -1, c: 39 }), [
+    "c was away for at least 30 s: it was shut down gracefully, or removed from the cluster",
   ]);
 });

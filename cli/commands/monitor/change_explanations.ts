@@ -43,7 +43,11 @@ export function explainTrims(events: readonly TimelineEvent[]): Explanation[] {
   );
   return Array.from(repetitions.values(), (requests) => {
     const last = requests.at(-1)!;
-    const explanation = attribute(last, `${describeTrimmed(last)} was trimmed`);
+    // The audit line does not say whether the trim removed any record.
+    const explanation = attribute(
+      last,
+      `a trim ran on ${describeTrimmed(last)}`,
+    );
     if (requests.length === 1) return explanation;
     const cause =
       `${explanation.cause}, the last of ${requests.length} such requests`;

@@ -13,13 +13,13 @@ Deno.test("doctor history names the user who trimmed a topic or a partition", ()
     await expect("topics trim kept --before latest --dry-run", /kept/);
     const history = await expect(
       "doctor history",
-      /topic all was trimmed\n +because root .*, the last of 2 such requests/,
+      /a trim ran on topic all\n +because root .*, the last of 2 such requests/,
     );
     assert.match(
       history,
-      /partition 1 of topic one was trimmed\n +because root/,
+      /a trim ran on partition 1 of topic one\n +because root/,
     );
-    assert.doesNotMatch(history, /kept/);
+    assert.doesNotMatch(history, /kept|was trimmed/);
   }));
 
 Deno.test("doctor history lists the changes that withdraw access", () =>

@@ -305,14 +305,22 @@ function formatCursorChanges(
     String(change.skipped),
     String(change.repeated),
     change.holder === QUEUE_HOLDER && !usesStoredNames
-      ? "its workers"
+      ? "its workers, if any"
       : change.holder ?? "-",
   ]);
   const omittedCount = cursorCount - cursors.length;
   const omittedLines = omittedCount > 0
     ? [`and ${omittedCount} more ${usesStoredNames ? "cursors" : "positions"}`]
     : [];
+  const hasOpenJobs = cursors.some(({ holder, skipped }) =>
+    holder === QUEUE_HOLDER && skipped > 0
+  );
   return [
+    ...isDeletion && hasOpenJobs
+      ? [
+        "this deletes the open jobs of the topic's queues, which the workers have not finished",
+      ]
+      : [],
     ...isDeletion
       ? ["the deletion includes the positions of these readers:"]
       : [],

@@ -78,7 +78,7 @@ Deno.test("the deletion of a topic is clear to the operator, the worker and doct
     await expect("queues set mail", /mail/);
     await expect(
       "topics delete mail --dry-run",
-      /\nqueue mail .* its workers\n/,
+      /\nqueue mail .* its workers, if any\n/,
     );
     const worker = expect(
       "work mail --exec true",
@@ -125,4 +125,13 @@ Deno.test("doctor history says how far back the nodes' log lines reach", () =>
     const { err } = await run("doctor history --since 1h");
     assert.match(err, /reaches back only to \d{4}-/);
     assert.equal((await run("doctor history --since 1ms")).err, "");
+  }));
+
+Deno.test("topics delete warns of open jobs, and claims no workers", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("queues set mail", /mail/);
+    const line = "topics delete mail --dry-run";
+    assert.doesNotMatch(await expect(line, /would delete/), /open jobs/);
+    await expect("produce --topic mail a b", /0/);
+    await expect(line, /\nthis deletes the open jobs of the topic's queues/);
   }));

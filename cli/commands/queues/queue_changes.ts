@@ -59,6 +59,9 @@ const SKIPPED_SHOWN_MAX = 20;
 /** The time between notices while `--all` selects jobs. Old ones take milliseconds each. */
 const NOTICE_INTERVAL_MS = 5_000;
 
+/** In how many of the selected partitions a queue is paused. */
+type Pause = "none" | "some" | "all";
+
 /** The behavior that differs between retrying and discarding. */
 interface JobAction {
   readonly name: "retry" | "discard";
@@ -68,7 +71,7 @@ interface JobAction {
     mode: Mode,
   ): Promise<JobChanges>;
   /** Returns the lines of the plan that describe the effects of the change. */
-  describeEffects(changes: JobChanges): string[];
+  describeEffects(changes: JobChanges, pause: Pause): string[];
 }
 
 /** Creates the `queues retry` command. */
@@ -100,7 +103,8 @@ export function retryCommand(): AnyCommand {
             { ...selection, ...(isCorrected && { value }) },
             mode,
           ),
-        describeEffects: (changes) => describeRetry(changes, { isCorrected }),
+        describeEffects: (changes, pause) =>
+          describeRetry(changes, { isCorrected, pause }),
       });
     },
   );
@@ -185,7 +189,13 @@ async function changeJobs(
         // One request covers all partitions.
         const selection = { log: target.name, queue, ids };
         const title = describeTopicQueue(target.name, queue);
-        selected.push({ command, selection, action, title });
+        selected.push({
+          command,
+          selection,
+          action,
+          title,
+          pause: toPause(queues),
+        });
         break;
       }
       const title = describeNamedQueue(info);
@@ -193,7 +203,13 @@ async function changeJobs(
         target: { log, queue, offsets },
         title,
       });
-      selected.push({ command, selection, action, title });
+      selected.push({
+        command,
+        selection,
+        action,
+        title,
+        pause: toPause([info]),
+      });
     }
     await confirmPlans(command, async () => {
       const plans: ConfirmablePlan[] = [];
@@ -226,6 +242,13 @@ interface JobChange {
   readonly action: JobAction;
   /** The queue in messages, such as "queue mail (partition 1)". */
   readonly title: string;
+  readonly pause: Pause;
+}
+
+function toPause(queues: readonly { readonly isPaused: boolean }[]): Pause {
+  const count = queues.filter(({ isPaused }) => isPaused).length;
+  if (count === 0) return "none";
+  return count === queues.length ? "all" : "some";
 }
 
 /** Applies and prints a change. Returns the messages about jobs that it failed to change. */
@@ -294,7 +317,7 @@ async function selectJobs(
 
 function toPlan(
   changes: JobChanges,
-  { command, title, action, done }: JobChange & {
+  { command, title, action, pause, done }: JobChange & {
     readonly done: boolean;
   },
 ): Plan {
@@ -307,7 +330,7 @@ function toPlan(
     ? nameChanged(first, { isById: Boolean(id) })
     : formatCount(changed.length, "job");
   const change = `${action.name} ${jobs} of ${title}`;
-  const remarks = action.describeEffects(changes);
+  const remarks = action.describeEffects(changes, pause);
   return localPlan(change, done ? "do" : "dry_run", remarks);
 }
 
@@ -331,7 +354,10 @@ function isAlreadyDue(
 
 function describeRetry(
   changes: JobChanges,
-  { isCorrected }: { readonly isCorrected: boolean },
+  { isCorrected, pause }: {
+    readonly isCorrected: boolean;
+    readonly pause: Pause;
+  },
 ): string[] {
   const due = changes.changed.filter(isAlreadyDue);
   const blocked = due.filter(({ state }) => state === "blocked").length;
@@ -340,8 +366,9 @@ function describeRetry(
   const waiting = open - due.length;
   const foreign = changes.changed.filter(({ isForeign }) => isForeign).length;
   const otherQueues = changes.otherQueues.join(", ");
+  const dueText = pause === "none" ? "due now" : "due";
   return [
-    waiting > 0 && `${formatCount(waiting, "waiting job")}: due now`,
+    waiting > 0 && `${formatCount(waiting, "waiting job")}: ${dueText}`,
     ready > 0 &&
     `${formatCount(ready, "ready job")}: unchanged, and waiting for a worker`,
     blocked > 0 &&
@@ -349,17 +376,21 @@ function describeRetry(
       formatCount(blocked, "blocked job")
     }: unchanged, and waiting for an earlier job with the same key`,
     running > 0 &&
-    `${formatCount(running, "running job")}: aborted and due now`,
+    `${formatCount(running, "running job")}: aborted and ${dueText}`,
     foreign > 0 &&
     `${
       formatCount(foreign, "dead job")
     } of an earlier or another topic: appended to this topic, at a new offset`,
     dead > foreign &&
-    `${formatCount(dead - foreign, "dead job")}: due now, with new attempts${
+    `${formatCount(dead - foreign, "dead job")}: ${dueText}, with new attempts${
       isCorrected ? " and the new value" : ""
     }`,
     dead > 0 && otherQueues !== "" &&
     `the topic's other queues also run retried dead jobs: ${otherQueues}`,
+    pause !== "none" && changes.changed.length > 0 &&
+    (pause === "all"
+      ? "the queue is paused, and starts no job until `proglog queues resume`"
+      : "some partitions of the queue are paused, and start no job until `proglog queues resume`"),
   ].filter((effect) => effect !== false);
 }
 

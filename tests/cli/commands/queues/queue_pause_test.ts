@@ -151,3 +151,20 @@ Deno.test("jobs that are retried during a pause run after it, and delays continu
   const offsets = (await worker.take(5)).map(({ offset }) => Number(offset));
   assert.deepEqual(offsets.sort(), [1, 2, 3, 5, 6]);
 });
+
+Deno.test("queues retry says that a paused queue does not run the job", async () => {
+  await using cluster = await TestCluster.start();
+  const run = async (line: string): Promise<string> => {
+    const { code, out, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 0, err);
+    return out;
+  };
+  await run("queues set mail");
+  await run("produce --topic mail --job-id a --delay 1h x");
+  assert.match(await run("queues retry mail 0 --dry-run"), /: due now\n/);
+  await run("queues pause mail");
+  for (const job of ["0", "--id a"]) {
+    const out = await run(`queues retry mail ${job} --dry-run`);
+    assert.match(out, /1 waiting job: due\n.* is paused.*queues resume/);
+  }
+});

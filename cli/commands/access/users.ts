@@ -275,9 +275,9 @@ function disableCommand(): AnyCommand {
       ({ results }) =>
         results[0]?.outcome === "created"
           ? [
-            `no user had the name ${
+            `the cluster's state stored no user ${
               quoteName(subject)
-            }: check that it is the name in the certificate or token`,
+            }: unless it is a subject of policy.csv, check that it is the name in the certificate or token`,
           ]
           : [],
     )

@@ -212,7 +212,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
 
   async "an import revives no revoked token or deleted user"({ expect }) {
     await expect("users token revoke leaked --tokens-file $D/tokens", /token/);
-    await expect("users disable gone", /no user had/);
+    await expect("users disable gone", /stored no user/);
     await expect("users delete gone", /removed/);
     await expect("users create gone --credential none", /added/);
     const line =

@@ -135,3 +135,11 @@ Deno.test("topics delete warns of open jobs, and claims no workers", () =>
     await expect("produce --topic mail a b", /0/);
     await expect(line, /\nthis deletes the open jobs of the topic's queues/);
   }));
+
+Deno.test("users disable does not call a subject of policy.csv unknown", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect(
+      "users disable app --yes",
+      /stored no user "app": unless it is a subject of policy\.csv, check/,
+    );
+  }, { "policy.csv": "p, app, *, consume\n" }));

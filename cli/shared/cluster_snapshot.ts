@@ -505,5 +505,6 @@ export function findReachableNode(
   throw new ProglogError(
     "unavailable",
     `The node ${name} is unreachable at ${address}`,
+    { details: { unreachable_node: name } },
   );
 }

@@ -48,6 +48,9 @@ export function findHint(error: ProglogError, commandName = ""): string {
   if ("transfer_target" in error.details) {
     return "`proglog status` shows the leader and the state of each node";
   }
+  if ("unreachable_node" in error.details) {
+    return "Run `proglog doctor` for its state and the remedy";
+  }
   if (commandName === "copy" && error.details.kind === "missing_key") {
     return KEYLESS_COPY_HINT;
   }

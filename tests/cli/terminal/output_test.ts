@@ -7,6 +7,7 @@ import {
   leaderConnectionLostError,
   toCallerError,
 } from "../../../core/outcomes.ts";
+import { findReachableNode } from "../../../cli/shared/cluster_snapshot.ts";
 import { describeFailure, toSafeJson } from "../../../cli/terminal/output.ts";
 
 Deno.test("describeFailure() returns the error and a hint on one line", () => {
@@ -134,4 +135,18 @@ Deno.test("describeFailure() does not present a failed transfer as a lost connec
       `proglog: ${message}. \`proglog status\` shows the leader and the state of each node`,
     );
   }
+});
+
+Deno.test("describeFailure() does not advise --addr for a named node that is unreachable", () => {
+  const nodes = [{ name: "log2", address: "log2:8400", status: undefined }];
+  assert.throws(
+    () => findReachableNode({ nodes } as never, "log2"),
+    (error) => {
+      assert.equal(
+        describeFailure(error, "cluster drain").text,
+        "proglog: The node log2 is unreachable at log2:8400. Run `proglog doctor` for its state and the remedy",
+      );
+      return true;
+    },
+  );
 });

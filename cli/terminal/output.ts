@@ -157,7 +157,11 @@ function formatMessage({ message, details }: ProglogError): string {
   if ("transfer_target" in details) {
     return message.replace(/^.*lost the connection to the leader: /, "");
   }
-  return message;
+  // Agents use the name of the action as the verb, and programs may compare their message.
+  return message.replace(
+    "not permitted to admin the cluster",
+    "not permitted to administer the cluster",
+  );
 }
 
 function formatError(summary: string, hint: string): string {

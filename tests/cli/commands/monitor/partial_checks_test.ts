@@ -143,3 +143,13 @@ Deno.test("users disable does not call a subject of policy.csv unknown", () =>
       /stored no user "app": unless it is a subject of policy\.csv, check/,
     );
   }, { "policy.csv": "p, app, *, consume\n" }));
+
+Deno.test("a command that needs admin:cluster says so with a verb", () =>
+  withSecureCluster(async (cluster) => {
+    const user = await createUser(cluster, "few", "consume:orders");
+    await cluster.expect(
+      "cluster drain --dry-run",
+      /few not permitted to administer the cluster\. .*grant few admin:cluster/,
+      { ...user, code: 1 },
+    );
+  }));

@@ -5,7 +5,11 @@ import { until, Workspace } from "./support/process.ts";
 
 /** Each command with its exit code and a part of its output. */
 const DIAGNOSES: readonly [command: string, code: number, output: RegExp][] = [
-  ["status", 0, /^down: .*proglog doctor.*\n.*\nNO LEADER, 1 of 3 voters up/],
+  [
+    "status",
+    0,
+    /^down: .*proglog doctor.*\n.*\nNO LEADER, 1 of 3 voters reachable/,
+  ],
   ["health", 1, /^down: 1 of 3 voters reachable, 2 needed/],
   ["top --interval 10ms", 0, /NO LEADER/],
   ["usage", 0, /^MEMORY OF/m],
@@ -75,7 +79,7 @@ Deno.test("status and doctor use another node if the first has lost its data in 
       const status = await run("status");
       assert.match(
         status.stdout,
-        /NO LEADER, 1 of 3 voters up/,
+        /NO LEADER, 1 of 3 voters reachable/,
         status.stdout + status.stderr,
       );
       assert.match((await run("doctor")).stdout, /no leader: 1 of 3 voters/);

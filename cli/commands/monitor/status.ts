@@ -370,15 +370,18 @@ const QUEUES_MAX = 5;
  * Formats the line that says whether the cluster is well. As in `--check`, a queue
  * affects the cluster's health only if it is stuck, which is one of the findings.
  */
-function formatVerdict(
+export function formatVerdict(
   { snapshot: { leader, nodes }, findings, queues, notice }: ClusterView,
 ): Line {
   const advice = "run `proglog doctor`";
   if (findings.some(({ severity }) => severity === "down")) {
-    return {
-      text: `down: the cluster accepts no writes; ${advice}`,
-      color: "red",
-    };
+    // Nodes that this client cannot reach may have elected a leader.
+    const problem = leader === undefined && nodes.some(({ status }) =>
+        status === undefined
+      )
+      ? "no leader is reachable"
+      : "the cluster accepts no writes";
+    return { text: `down: ${problem}; ${advice}`, color: "red" };
   }
   const leaderStatus = nodes.find(({ name }) => name === leader)?.status;
   const fullNodes = leaderStatus &&
@@ -425,9 +428,7 @@ export function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
   // Derive the count from the leader's fault tolerance, so that the two figures
   // agree. The number of nodes that this client reached may differ briefly when
   // a node starts or stops.
-  const upCount = leader === undefined
-    ? reachable
-    : faultToleranceLeft + majority(voters.length);
+  const upCount = faultToleranceLeft + majority(voters.length);
   const cluster = `cluster ${clusterId || "none"}`;
   const voterSummary = `${upCount} of ${voters.length} voters up`;
   const reachability: Line = {
@@ -443,7 +444,7 @@ export function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
   if (leader === undefined) {
     return [
       { text: `${cluster}, term ${term}` },
-      { text: `NO LEADER, ${voterSummary}`, color: "red" },
+      { text: `NO LEADER, ${reachability.text}`, color: "red" },
     ];
   }
   const leadershipDuration = formatDuration(Number(log?.ledForMs ?? 0));

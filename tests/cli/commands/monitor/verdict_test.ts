@@ -15,7 +15,10 @@ import {
   hasFullDisk,
 } from "../../../../cli/shared/node_problems.ts";
 import { formatFullFollowers } from "../../../../core/text/full_disks.ts";
-import { formatHeadlines } from "../../../../cli/commands/monitor/status.ts";
+import {
+  formatHeadlines,
+  formatVerdict,
+} from "../../../../cli/commands/monitor/status.ts";
 import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
 import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
 import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
@@ -246,4 +249,19 @@ Deno.test("formatHeadlines() does not count a voter as up that has not responded
   );
   assert.equal(formatVoters(silent, 1), "2 of 3 voters reachable");
   assert.match(formatVoters(silent, 0), /^2 of 3 voters up, tolerates/);
+});
+
+Deno.test("status does not speak for the voters on the other side of a partition", () => {
+  const { nodes: [a, b, c] } = judge({}, {}, {}).cluster;
+  const nodes = [a, { ...b, status: undefined }, { ...c, status: undefined }];
+  const snapshot = { nodes, logs: [] } as never;
+  const findings = findProblems(snapshot, NOW_MS);
+  assert.match(
+    formatVerdict({ snapshot, findings } as never).text,
+    /^down: no leader is reachable; /,
+  );
+  assert.equal(
+    formatHeadlines(snapshot)[1].text,
+    "NO LEADER, 1 of 3 voters reachable",
+  );
 });

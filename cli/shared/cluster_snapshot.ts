@@ -491,9 +491,11 @@ export function findReachableNode(
   { nodes }: ClusterSnapshot,
   nameOrId: string,
 ): NodeSnapshot & { readonly status: GetStatusResponse } {
-  const node = nodes.find(({ name, id }) =>
+  const matches = nodes.filter(({ name, id }) =>
     name === nameOrId || id === nameOrId
   );
+  // A reinstalled node shares its name with the member that it replaces.
+  const node = matches.find(({ status }) => status !== undefined) ?? matches[0];
   if (node === undefined) {
     throw new ProglogError(
       "not_found",

@@ -383,7 +383,7 @@ export function formatVerdict(
       : "the cluster accepts no writes";
     return { text: `down: ${problem}; ${advice}`, color: "red" };
   }
-  const leaderStatus = nodes.find(({ name }) => name === leader)?.status;
+  const leaderStatus = nodes.find(({ role }) => role === "leader")?.status;
   const fullNodes = leaderStatus &&
     (hasFullDisk(leaderStatus) ? leader : findFullFollowers(leaderStatus));
   if (fullNodes !== undefined) {
@@ -482,7 +482,7 @@ function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
   if (status === undefined) {
     const downtime = state === "alive" || state === "unknown"
       ? "?"
-      : `${state === "left" ? "left" : "down"} for ${formatDuration(sinceMs)}`;
+      : `${state === "left" ? "left" : "silent"} for ${formatDuration(sinceMs)}`;
     return [
       ...identity,
       role === "joining" && state === "alive" ? state : "UNREACHABLE",

@@ -19,6 +19,7 @@ import {
   formatHeadlines,
   formatVerdict,
 } from "../../../../cli/commands/monitor/status.ts";
+import { findReachableNode } from "../../../../cli/shared/cluster_snapshot.ts";
 import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
 import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
 import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
@@ -264,4 +265,27 @@ Deno.test("status does not speak for the voters on the other side of a partition
     formatHeadlines(snapshot)[1].text,
     "NO LEADER, 1 of 3 voters reachable",
   );
+});
+
+Deno.test("a reinstalled node is not taken for its predecessor of the same name", async (t) => {
+  const failedChecks = [{ name: "disk_writable", problem: "the disk is full" }];
+  const { cluster: { nodes: [a] }, findings } = judge({ failedChecks });
+  const nodes = [{ ...a, id: "old", status: undefined }, {
+    ...a,
+    id: "new",
+    role: "leader",
+  }];
+  const snapshot = { nodes, leader: "a" } as never;
+  await t.step("findReachableNode()", () => {
+    assert.equal(findReachableNode(snapshot, "a").id, "new");
+    assert.throws(() => findReachableNode(snapshot, "old"), {
+      code: "unavailable",
+    });
+  });
+  await t.step("formatVerdict()", () => {
+    assert.match(
+      formatVerdict({ snapshot, findings } as never).text,
+      /writes fail/,
+    );
+  });
 });

@@ -4,7 +4,7 @@ import { formatDuration } from "../../core/text/units.ts";
 import type { ProglogClient, QueueInfo } from "../../net/client/mod.ts";
 import { toPlainJson } from "../terminal/output.ts";
 import { formatTable } from "../text/table.ts";
-import { formatInteger } from "../text/units.ts";
+import { formatInteger, formatInterval } from "../text/units.ts";
 import { formatQueueTitle } from "../../core/text/vocabulary.ts";
 import { isOneOfSeveral } from "./partitions.ts";
 import { getPlace, type NamedQueue, nameQueues } from "./queue_names.ts";
@@ -130,9 +130,9 @@ function toStateCells(info: QueueInfo): string[] {
 function formatLimits({ limits = {} }: QueueInfo): string {
   const { rateMax, rateWindowMs, runningMax, resultTtlMs } = limits;
   return [
-    rateMax && `${rateMax} per ${formatDuration(rateWindowMs || 1_000)}`,
+    rateMax && `${rateMax} per ${formatInterval(rateWindowMs || 1_000)}`,
     runningMax && `${runningMax} running`,
-    resultTtlMs && `results for ${formatDuration(resultTtlMs)}`,
+    resultTtlMs && `results for ${formatInterval(resultTtlMs)}`,
   ].filter(Boolean).join(", ") || "-";
 }
 

@@ -177,3 +177,11 @@ export function parseKeyValue(text: string): Parsed<[string, string]> {
     ? { ok: true, value: [key, rest.join("=")] }
     : { ok: false, message: `Invalid pair "${text}": use key=value` };
 }
+
+/** Formats a configured duration like `formatDuration`, but in a unit that needs no rounding. */
+export function formatInterval(ms: number): string {
+  const units = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000]] as const;
+  const unit = units.find(([, size]) => ms >= 2 * size && ms % size === 0);
+  if (unit !== undefined) return `${ms / unit[1]} ${unit[0]}`;
+  return ms % 1_000 === 0 ? `${ms / 1_000} s` : `${ms} ms`;
+}

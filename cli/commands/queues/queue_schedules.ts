@@ -1,6 +1,5 @@
 /** `proglog queues schedule`: lists, sets, runs and deletes schedules. */
 import { escapeInvisible } from "../../../core/names.ts";
-import { formatDuration } from "../../../core/text/units.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { isRetriable } from "../../../core/outcomes.ts";
 import type {
@@ -29,7 +28,7 @@ import {
   toPlainJson,
 } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
-import { parseDurationMs } from "../../text/units.ts";
+import { formatInterval, parseDurationMs } from "../../text/units.ts";
 import {
   bytesToJson,
   formatTimeAndDistance,
@@ -201,7 +200,7 @@ function toRow(info: ScheduleInfo): string[] {
   const { id, cron, timeZone = "UTC", everyMs = 0, error } = info;
   return [
     id,
-    cron ? `${cron} (${timeZone})` : `every ${formatDuration(everyMs)}`,
+    cron ? `${cron} (${timeZone})` : `every ${formatInterval(everyMs)}`,
     formatRun(info.lastMs),
     `${formatRun(info.nextMs)}${error ? `: ${error}` : ""}`,
     info.author ?? "-",

@@ -23,6 +23,7 @@ import {
 import { printJson, printLine, toPlainJson } from "../../terminal/output.ts";
 import { formatNames } from "../../text/names.ts";
 import { formatTable } from "../../text/table.ts";
+import { formatInterval } from "../../text/units.ts";
 import { parsePartition } from "../../../core/text/vocabulary.ts";
 
 /** Creates the `proglog cluster transactions` command. */
@@ -94,7 +95,7 @@ function formatTransactions(open: readonly OpenTransactionInfo[]): string[] {
     transaction.id,
     transaction.owner ?? "-",
     formatDuration(transaction.ageMs),
-    formatDuration(transaction.timeoutMs),
+    formatInterval(transaction.timeoutMs),
     `${transaction.records}`,
     `${transaction.withheldRecords}`,
     formatTopics(transaction) || "-",

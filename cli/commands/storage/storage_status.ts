@@ -82,7 +82,7 @@ async function showStatus(options: ClientOptions): Promise<void> {
     }));
   }
   const lines = [
-    ...formatSummary(storage, nowMs),
+    ...formatSummary(storage, snapshot, nowMs),
     ...listClockNotices(snapshot).map((notice) => `clock     ${notice}`),
     "",
     ...formatTable([
@@ -97,7 +97,16 @@ async function showStatus(options: ClientOptions): Promise<void> {
   for (const line of lines) printEscaped(line);
 }
 
-function formatSummary(storage: StorageStatus, nowMs: number): string[] {
+function formatSummary(
+  storage: StorageStatus,
+  { leader }: ClusterSnapshot,
+  nowMs: number,
+): string[] {
+  // A node without a leader may have missed deletions.
+  const erasure = formatErasure(storage, nowMs) ||
+    (leader === undefined
+      ? "unknown without a leader"
+      : "no deleted records remain");
   const { holds = [], omittedHoldCount = 0 } = storage.backup ?? {};
   return [
     `archive   ${formatArchive(storage)}`,
@@ -105,7 +114,7 @@ function formatSummary(storage: StorageStatus, nowMs: number): string[] {
     `packs     ${formatPacks(storage)}`,
     ...holds.map((hold) => `held      for ${formatHold(hold)}`),
     ...(omittedHoldCount > 0 ? [`held      for ${omittedHoldCount} more`] : []),
-    `erasure   ${formatErasure(storage, nowMs)}`,
+    `erasure   ${erasure}`,
     `settings  ${formatSettings(storage.settings ?? {})}`,
   ];
 }
@@ -177,7 +186,7 @@ function formatErasure(storage: StorageStatus, nowMs: number): string {
     isErasedLocally && unerasedNodes.length > 0 &&
     `not confirmed by ${unerasedNodes.join(", ")}`,
     laggedLogCount > 0 && formatLaggedLogs(laggedLogCount),
-  ].filter(Boolean).join("; ") || "no deleted records remain";
+  ].filter(Boolean).join("; ");
 }
 
 /** Describes the logs whose compaction lag protects records from an erasure. */

@@ -119,7 +119,7 @@ function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
     problem: `no leader: ${formatQuorum(snapshot)}`,
     remedy: areAllRunning
       ? "All nodes are running. Replace the certificates listed below"
-      : "Start the unreachable nodes, and fix the problems listed below. If a majority is lost for good, see `proglog repair recover --help`",
+      : "Start the unreachable nodes, and fix the problems listed below. If they are running, this machine may be cut off from them: run the command elsewhere. If a majority is lost for good, see `proglog repair recover --help`",
   }, ...checkElection(snapshot)];
 }
 
@@ -220,7 +220,7 @@ function checkNode(
   }
   if (status === undefined) {
     const stateNote = node.state === "failed" || node.state === "left"
-      ? ` (${node.state === "left" ? "left" : "down"} for ${
+      ? ` (${node.state === "left" ? "left" : "silent"} for ${
         formatDuration(node.sinceMs)
       })`
       : "";
@@ -229,9 +229,14 @@ function checkNode(
     const versionNote = featureLevel !== undefined && featureLevel.level > 1
       ? ` with version ${featureLevel.minVersion} or later`
       : "";
+    const networkNote = node.state === "left"
+      ? ""
+      : ". If it is running, check the network";
     return [createWarning(
       `is unreachable at ${node.address}${stateNote}`,
-      `Start it again${versionNote}${suggestRemoval(name, snapshot)}`,
+      `Start it again${versionNote}${
+        suggestRemoval(name, snapshot)
+      }${networkNote}`,
     )];
   }
   const findings = toFindings(name, status, checkNodeStatus(status, nowMs));

@@ -558,7 +558,10 @@ function joinedAfter(
  * Reports whether an event describes a stall that included `atMs`. A stall is
  * logged when it ends.
  */
-function isStallAt({ message, fields, timeMs }: TimelineEvent, atMs: number) {
+export function isStallAt(
+  { message, fields, timeMs }: TimelineEvent,
+  atMs: number,
+): boolean {
   return message === LOG_MESSAGES.processStalled &&
     timeMs - Number(fields["took_ms"]) <= atMs + TOLERANCE_MS &&
     timeMs >= atMs - TOLERANCE_MS;

@@ -6,6 +6,7 @@ import {
   MEMBER_JOINED,
   MEMBER_LEFT,
 } from "./leaderless_periods.ts";
+import { isStallAt } from "./election_causes.ts";
 import type { Explanation } from "./explanation.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 
@@ -67,6 +68,16 @@ function findCause(
   const { node, start, end } = outage;
   if (hasReturnedEmpty(outage, events)) {
     return { cause: "it stopped, and returned with an empty data directory" };
+  }
+  const stall = events.find((event) =>
+    event.node === node && isStallAt(event, start.timeMs) &&
+    Number(event.fields["took_ms"]) >= GOSSIP_DELAY_MS
+  );
+  if (stall !== undefined) {
+    const duration = formatDuration(Number(stall.fields["took_ms"]));
+    return {
+      cause: `its process stalled for ${duration} (paused, or starved of CPU)`,
+    };
   }
   const processMs = startedMs.get(node) ?? -Infinity;
   const wasRestarted = end !== undefined &&
@@ -145,10 +156,11 @@ function describeOutage(
  * An isolated node reports all others as failed.
  */
 function isOneSided(
-  { node, start, reports }: Outage,
+  { node, start, end, reports }: Outage,
   { startedMs }: Pick<Timeline, "startedMs">,
 ): boolean {
-  const processMs = startedMs.get(node) ?? Infinity;
+  // A node that is unreachable now may have kept running during a past outage.
+  const processMs = startedMs.get(node) ?? (end ? -Infinity : Infinity);
   return processMs < start.timeMs - RESTART_DELAY_MS &&
     reports.every((report) => report.node === start.node);
 }

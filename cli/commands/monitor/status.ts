@@ -482,7 +482,9 @@ function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
   if (status === undefined) {
     const downtime = state === "alive" || state === "unknown"
       ? "?"
-      : `${state === "left" ? "left" : "silent"} for ${formatDuration(sinceMs)}`;
+      : `${state === "left" ? "left" : "silent"} for ${
+        formatDuration(sinceMs)
+      }`;
     return [
       ...identity,
       role === "joining" && state === "alive" ? state : "UNREACHABLE",

@@ -36,7 +36,10 @@ Deno.test("findProblems() offers to remove an unreachable node only if there is 
   const findRemedy = (leader: string | undefined) =>
     findProblems({ nodes, leader } as never, 0).at(-1)!.remedy;
   assert.match(findRemedy("n2"), /`proglog cluster remove n1`/);
-  assert.equal(findRemedy(undefined), "Start it again");
+  assert.equal(
+    findRemedy(undefined),
+    "Start it again. If it is running, check the network",
+  );
 });
 
 Deno.test("findProblems() names the certificate of a running node, and does not advise a recovery", () => {

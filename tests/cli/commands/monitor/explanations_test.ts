@@ -746,6 +746,24 @@ Deno.test("explain() does not take the view of an isolated node for outages of t
   ]);
 });
 
+Deno.test("explain() does not trust one report about a node whose own log is unavailable", () => {
+  const [outage] = explainAfterFirstElection([
+    [11, "c", "member failed", { member: "b" }],
+    [40, "c", "member join", { member: "b" }],
+  ], { a: -1, c: -1 });
+  assert.equal(outage.incident, "c could not reach b for at least 29 s");
+});
+
+Deno.test("explain() names a stall as the cause of an outage", () => {
+  const [outage] = explainAfterFirstElection([
+    [10, "a", "member failed", { member: "c" }],
+    [10, "b", "member failed", { member: "c" }],
+    [39, "c", "the process stood still", { took_ms: 34_000 }],
+    [40, "a", "member join", { member: "c" }],
+  ], { a: -1, b: -1, c: -1 });
+  assert.match(outage.cause, /^its process stalled for 34 s/);
+});
+
 Deno.test("explain() lists the graceful stop of a follower", () => {
   const stop: Line[] = [
     [10, "a", "member leave", { member: "c" }],

@@ -14,8 +14,10 @@ import type { Part } from "./parts.ts";
 
 /** The interval at which the monitor checks whether a test is due. */
 const POLL_INTERVAL_MS = 5 * SECOND_MS;
-/** The time between a successful test and the next one. */
-const TEST_INTERVAL_MS = 5 * MINUTE_MS;
+/** The time between a successful test of a bucket and the next one. Requests cost money. */
+const BUCKET_INTERVAL_MS = 5 * MINUTE_MS;
+/** The time between the tests of a directory, which can be unmounted on one machine. */
+const DIRECTORY_INTERVAL_MS = 8 * SECOND_MS;
 /**
  * The number of consecutive failures that is reported. One may be transient.
  * After a node has started, `status --wait` allows for this many polls.
@@ -89,7 +91,10 @@ export class ArchiveMonitor implements Part {
     if (prefix === "" || clock.monotonicMs() < this.#nextTestAtMs) return;
     try {
       await this.#test(archive, { prefix, nodeId: replica.nodeId });
-      this.#reset(clock.monotonicMs() + TEST_INTERVAL_MS);
+      const intervalMs = archive.url.startsWith("file://")
+        ? DIRECTORY_INTERVAL_MS
+        : BUCKET_INTERVAL_MS;
+      this.#reset(clock.monotonicMs() + intervalMs);
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (!this.#isStopped) this.#recordFailure(error);
@@ -106,8 +111,10 @@ export class ArchiveMonitor implements Part {
     this.#store = store;
     try {
       // A write would succeed in the empty mount point of a share.
-      const { objects } = await store.list(`${prefix}/`);
-      if (objects.length === 0) {
+      // The owner's objects are few, but the archive of an older release has none.
+      const isEmpty = async (directory: string): Promise<boolean> =>
+        (await store.list(directory)).objects.length === 0;
+      if (await isEmpty(`${prefix}/owner/`) && await isEmpty(`${prefix}/`)) {
         throw new ProglogError(
           "not_found",
           `this node sees none of the cluster's objects in ${archive.url}`,

@@ -9,7 +9,7 @@ import { SeededRandom } from "../../sim/world/random.ts";
 const HEAD = "cluster/owner/head";
 
 /** Starts the monitor of a follower whose archive has one object. */
-async function start() {
+async function start(url = "s3://bucket") {
   const time = new VirtualTime();
   const random = new SeededRandom(1);
   const bucket = new MemoryBucket({ scheduler: time, random });
@@ -18,7 +18,7 @@ async function start() {
   const replica = {
     isLeader: false,
     nodeId: "b",
-    sections: { storage: { archive: { url: "file:///mnt/a" } } },
+    sections: { storage: { archive: { url } } },
     archiveStatus: { prefix: "cluster" },
   };
   const logger = { warn: (message: string) => warnings.push(message) };
@@ -60,6 +60,15 @@ Deno.test("ArchiveMonitor reports an empty mount point, and does not write to it
   await time.run(MINUTE_MS);
   assert.match(monitor.error ?? "", /sees none of the cluster's objects/);
   assert.equal(bucket.requests.put, 0);
+  await monitor.stop();
+});
+
+Deno.test("ArchiveMonitor notices within 20 s that a share was unmounted", async () => {
+  const { time, bucket, monitor } = await start("file:///mnt/a");
+  await time.until(() => bucket.requests.delete === 1);
+  bucket.objects.clear();
+  await time.run(20_000);
+  assert.match(monitor.error ?? "", /sees none of the cluster's objects/);
   await monitor.stop();
 });
 

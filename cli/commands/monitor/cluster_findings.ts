@@ -98,8 +98,12 @@ export function formatQuorum({ nodes }: ClusterSnapshot): string {
   return `${reachableCount} of ${voters.length} voters reachable, ${quorumSize} needed${unreachableNote}`;
 }
 
+function hasLeader({ leader, unreachableLeader }: ClusterSnapshot): boolean {
+  return (leader ?? unreachableLeader) !== undefined;
+}
+
 function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
-  if ((snapshot.leader ?? snapshot.unreachableLeader) !== undefined) return [];
+  if (hasLeader(snapshot)) return [];
   if (snapshot.log?.raft?.replicas.length === 0) {
     return [{
       severity: "down",
@@ -239,7 +243,12 @@ function checkNode(
       }${networkNote}`,
     )];
   }
-  const findings = toFindings(name, status, checkNodeStatus(status, nowMs));
+  // The lack of a leader is a finding of its own, so omit the checks that only repeat it.
+  const failedChecks = status.failedChecks.filter(({ name, problem }) =>
+    hasLeader(snapshot) || (name !== "caught_up" && problem !== "no leader")
+  );
+  const problems = checkNodeStatus({ ...status, failedChecks }, nowMs);
+  const findings = toFindings(name, status, problems);
   if (progress !== undefined && Number(progress.silentMs) > LAG_MS_MAX) {
     findings.push(createWarning(
       `is running, but has not responded to the leader for ${

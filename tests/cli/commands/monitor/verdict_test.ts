@@ -125,6 +125,18 @@ Deno.test("a leader with space is not blamed for the full disks of its followers
   ]);
 });
 
+Deno.test("findProblems() reports the lack of a leader once", () => {
+  const { cluster } = judge({
+    failedChecks: [
+      { name: "leader_known", problem: "no leader" },
+      { name: "caught_up", problem: "no read has succeeded" },
+    ],
+  });
+  const findings = findProblems({ ...cluster, leader: undefined }, NOW_MS);
+  assert.deepEqual(findings.map(({ severity }) => severity), ["down"]);
+  assert.equal(findProblems(cluster, NOW_MS).length, 2);
+});
+
 Deno.test("countSpareLeaders() does not count on a voter with a full disk", () => {
   const [ok, full] = [[], [{ name: "disk_writable", problem: "" }]].map((
     failedChecks,

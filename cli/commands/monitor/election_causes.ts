@@ -43,6 +43,10 @@ const REFUSAL_DELAY_MS_MAX = 500;
  * election.
  */
 const TOLERANCE_MS = 5_000;
+/** The longest time between a stall and the logged time of an event that it has caused. */
+const STALL_EFFECT_MS = 2_000;
+/** How far from an election a brief stall or a slow sync is evidence of overload. */
+const OVERLOAD_WINDOW_MS = 10_000;
 const MEMBER_SEEN_RUNNING_MESSAGES: ReadonlySet<string> = new Set([
   MEMBER_JOINED,
   "member update",
@@ -563,8 +567,8 @@ export function isStallAt(
   atMs: number,
 ): boolean {
   return message === LOG_MESSAGES.processStalled &&
-    timeMs - Number(fields["took_ms"]) <= atMs + TOLERANCE_MS &&
-    timeMs >= atMs - TOLERANCE_MS;
+    timeMs - Number(fields["took_ms"]) <= atMs + STALL_EFFECT_MS &&
+    timeMs >= atMs - STALL_EFFECT_MS;
 }
 
 /** Detects that the old leader's disk was full or slow. */
@@ -600,8 +604,9 @@ function detectDiskProblem(
         : [...evidence, diskFullEvent],
     };
   }
-  const slowSyncEvent = leaderEvents.find(({ message, fields }) =>
+  const slowSyncEvent = leaderEvents.find(({ message, fields, timeMs }) =>
     message === LOG_MESSAGES.slowSyncs &&
+    timeMs >= current.timeMs - OVERLOAD_WINDOW_MS &&
     Number(fields["last_ms"]) >= SLOW_SYNC_THRESHOLD_MS
   );
   const isSlow = reason === "disk_stalled" || diskState === "slow";
@@ -652,8 +657,12 @@ function describeLostContact(change: LeaderChange): CauseWithEvidence {
   }
   const { description } = findUnavailableNodes(change, findOtherNodes(change));
   const unavailable = description === "" ? "" : ` (${description})`;
-  const stalls = nearbyEvents.filter(({ message }) =>
-    message === LOG_MESSAGES.processStalled
+  // A long stall at another time is an incident of its own, not a sign of overload.
+  const stalls = nearbyEvents.filter((event) =>
+    isStallAt(event, current.timeMs) ||
+    event.message === LOG_MESSAGES.processStalled &&
+      Number(event.fields["took_ms"]) < TOLERANCE_MS &&
+      Math.abs(event.timeMs - current.timeMs) <= OVERLOAD_WINDOW_MS
   );
   const stalledNodes = [...new Set(stalls.map(({ node }) => node))];
   const reason = stalls.length === 0

@@ -243,6 +243,22 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
       /^the other nodes did not hear from a/,
     ],
     [
+      "that a pause which had ended is unrelated",
+      [
+        [94, "b", "the process stood still", { took_ms: 12_000 }],
+        [98, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+      ],
+      /^a was running, but could not reach a majority\. No log line shows/,
+    ],
+    [
+      "that an earlier slow sync is unrelated",
+      [
+        [75, "a", "syncs of the log are slow", { last_ms: 2_000 }],
+        [98, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+      ],
+      /^a was running, but could not reach a majority\. No log line shows/,
+    ],
+    [
       "overloaded processors",
       [
         [92, "b", "the process stood still", { took_ms: 1_500 }],

@@ -68,8 +68,8 @@ export function handlePeerExit(state: RaftState, id: NodeId): void {
 
 /**
  * Reports whether this node may start an election. It may not if it is a
- * learner, is shutting down, abstains because its log is damaged, is letting
- * healthier nodes campaign first, or has a stalled or unwritable disk.
+ * learner, abstains because its log is damaged, is letting healthier nodes
+ * campaign first, or has a stalled or unwritable disk.
  */
 export function mayCampaign(state: RaftState): boolean {
   return canLead(state) && !isDeferringToOthers(state);
@@ -81,7 +81,7 @@ function canLead(state: RaftState): boolean {
   const isStalled = oldestPendingWriteAtMs !== undefined &&
     state.nowMs - oldestPendingWriteAtMs > state.config.diskStallMaxMs;
   return isEligible(state) && !isStalled && !state.isWriteBlocked &&
-    !state.isRetired && !isAbstaining(state);
+    !isAbstaining(state);
 }
 
 /**
@@ -89,13 +89,16 @@ function canLead(state: RaftState): boolean {
  * (one with unhealthy storage) campaigns.
  */
 const LAST_RESORT_ELECTION_TIMEOUTS = 4;
+/** The same number for a retired node, which waits longer because it is about to stop. */
+const RETIRED_ELECTION_TIMEOUTS = 10;
 
 /**
  * Reports whether this is a last-resort node that is still waiting for other
  * nodes to campaign.
  */
 function isDeferringToOthers(state: RaftState): boolean {
-  if (!state.isLastResort || isOnlyVoter(state)) return false;
+  const isLastResort = state.isLastResort || state.isRetired;
+  if (!isLastResort || isOnlyVoter(state)) return false;
   const {
     startedAtMs,
     leaderContactAtMs,
@@ -105,8 +108,10 @@ function isDeferringToOthers(state: RaftState): boolean {
   } = state;
   const leaderlessMs = nowMs -
     Math.max(startedAtMs, leaderContactAtMs, leadershipEndedAtMs);
-  return leaderlessMs <
-    LAST_RESORT_ELECTION_TIMEOUTS * config.electionTimeoutMs;
+  const timeoutCount = state.isRetired
+    ? RETIRED_ELECTION_TIMEOUTS
+    : LAST_RESORT_ELECTION_TIMEOUTS;
+  return leaderlessMs < timeoutCount * config.electionTimeoutMs;
 }
 
 /** Reports whether damage to its log prevents this node from campaigning. */
@@ -122,8 +127,8 @@ function isAbstaining(state: RaftState): boolean {
 }
 
 /**
- * Stops this node from campaigning until `unretire`. It continues to vote and
- * replicate.
+ * Makes this node a last resort until `unretire`. It must still campaign in the
+ * end, because its log may be the only one in the majority that can win.
  */
 export function retire(state: RaftState): void {
   state.isRetired = true;

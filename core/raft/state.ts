@@ -180,7 +180,7 @@ export interface RaftState {
    * not be the leader.
    */
   isWriteBlocked: boolean;
-  /** Whether this node is shutting down, in which case it must not campaign. */
+  /** Whether this node is drained or shutting down, and so campaigns only as a last resort. */
   isRetired: boolean;
   abstention: Abstention;
   /**

@@ -213,3 +213,16 @@ Deno.test("transferBeforeStop() waits for an operator's transfer, and tries anot
   assert.equal((await world.leader()).id, first.id);
   await world.stopAll();
 });
+
+Deno.test("a drained follower leads if the other voter of the majority is behind", async () => {
+  const world = await ReplicaWorld.create(IDS);
+  const leader = await settledLeader(world);
+  const [drained, behind] = world.getFollowers(leader);
+  await world.stop(behind.id);
+  await world.produce(leader, ["x"]);
+  await world.time.settled(drained.replica.transferBeforeStop());
+  world.crash(leader.id);
+  await world.restart(behind.id);
+  assert.equal(await world.leader([drained.id, behind.id]), drained);
+  await world.stopAll();
+});

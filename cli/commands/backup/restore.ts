@@ -616,7 +616,7 @@ async function withProgress<T>(
       error.details.kind !== "restore_disturbed";
     if (canResume) {
       printNotice(
-        "the restore is incomplete: run the same command again to resume it",
+        "this run did not complete the restore: run the same command again to resume it",
       );
     }
     throw error;

@@ -300,7 +300,7 @@ export function renameCommand(): AnyCommand {
       const options = readClientOptions(cmd);
       const info = await withClient(options, async (client) => {
         const renamed = await client.logs.rename(log, newName);
-        await warnIfLettersRemain(client, { log, newName });
+        await reportDeadLetters(client, { log, newName });
         return renamed;
       });
       if (options.json) printJson(logToJson(info));
@@ -308,8 +308,8 @@ export function renameCommand(): AnyCommand {
     });
 }
 
-/** Warns if a renamed log with a queue has left its dead letters under its former name. */
-async function warnIfLettersRemain(
+/** Says whether the dead letters of a renamed log with a queue were renamed with it. */
+async function reportDeadLetters(
   { logs, queues }: ProglogClient,
   { log, newName }: { readonly log: string; readonly newName: string },
 ): Promise<void> {
@@ -319,15 +319,32 @@ async function warnIfLettersRemain(
       return;
     }
     // The name of a dead-letter log that was renamed too may still resolve.
-    if ((await logs.describe(left)).name !== left) return;
+    if (await findName(logs, left) === left) {
+      printNotice(
+        `${left} was not renamed, so the queues of ${newName} do not find their dead jobs. To keep them, delete or rename any ${wanted}, and rename ${left} to it`,
+      );
+    } else if (await findName(logs, wanted) === wanted) {
+      printNotice(
+        `its dead jobs are in ${wanted}, with any that a deleted topic ${log} had left`,
+      );
+    }
   } catch (error) {
     // The rename has succeeded, and the caller may not be allowed to look.
-    if (isProglogError(error)) return;
+    if (!isProglogError(error)) throw error;
+  }
+}
+
+/** Resolves to the current name of a log, or to undefined if there is no such log. */
+async function findName(
+  logs: ProglogClient["logs"],
+  name: string,
+): Promise<string | undefined> {
+  try {
+    return (await logs.describe(name)).name;
+  } catch (error) {
+    if (isProglogError(error, "not_found")) return undefined;
     throw error;
   }
-  printNotice(
-    `${left} was not renamed, so the queues of ${newName} do not find their dead jobs. To keep them, delete or rename any ${wanted}, and rename ${left} to it`,
-  );
 }
 
 function deleteCommand(): AnyCommand {

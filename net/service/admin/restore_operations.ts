@@ -154,7 +154,7 @@ async function restoreRecords(
   if (!isInProgress || records === undefined) {
     throw new ProglogError(
       "invalid_argument",
-      "Cannot append records of a backup that is not being restored here",
+      "Cannot append records of a backup that is not being restored here. Another run may have completed the restore",
     );
   }
   const name = logs.get(records.logId as LogId)?.name;

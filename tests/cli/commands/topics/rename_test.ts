@@ -23,7 +23,10 @@ Deno.test("a rename warns only if it leaves the dead letters behind", async () =
     id: "x",
     waitMs: 5_000,
   });
-  assert.doesNotMatch(await rename("a", "b"), /not renamed/);
+  assert.match(
+    await rename("a", "b"),
+    /^proglog: its dead jobs are in b\.dead/,
+  );
   await client.topics.create("c.dead");
   assert.match(
     await rename("b", "c"),

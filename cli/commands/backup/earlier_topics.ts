@@ -6,6 +6,7 @@ import {
   ORIGIN_LABEL,
   parseOrigin,
 } from "../../../core/cluster/logs/restore_origin.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -21,10 +22,19 @@ import { formatRecordCount } from "../../text/units.ts";
 export const EARLIER_POINTS_MAX = 4;
 /** Maximum number of topics of one name that an error offers. */
 const CHOICES_MAX = 10;
+/** The source ID of a restore: the cluster, the entry, the kind or time of the backup, and a log. */
+const SOURCE_ID = /-(\d+)-(?:archive|\d+)\.\d+$/;
+
+/** A topic that had a name after another one. */
+interface Successor {
+  readonly partitions: readonly LogState[];
+  /** The entry as of which it was restored, or Infinity if that is not known. */
+  readonly sourceIndex: number;
+}
 
 /**
  * Throws if other topics of the same name were deleted shortly before, unless later ones
- * have all their records. A later one may be a replacement, or the restore of an old state.
+ * have all their data. A later one may be a replacement, or the restore of an old state.
  */
 export async function checkUnambiguous(
   state: ArchivedState,
@@ -32,22 +42,24 @@ export async function checkUnambiguous(
   options: RestoreReadOptions,
 ): Promise<void> {
   const choices = [describeChoice(state, name)];
-  const successors = [listPartitions(state, name)];
-  let earlier = await findEarlierState(state, name, options);
-  while (earlier !== undefined && choices.length < CHOICES_MAX) {
+  const successors: Successor[] = [];
+  let found = await findEarlierState(state, name, options);
+  while (found !== undefined && choices.length < CHOICES_MAX) {
+    const { earlier, successor } = found;
+    successors.push(successor);
     const originals = listPartitions(earlier, name);
     const { sections } = earlier;
-    const isCovered = successors.some((copies) =>
-      hasAllRecords(copies, { originals, sections })
+    const isCovered = successors.some(({ partitions, sourceIndex }) =>
+      hasAllRecords(partitions, { originals, sections }) &&
+      findLastJobChange(originals, sections) <= sourceIndex
     );
     if (!isCovered) {
       choices.unshift(describeChoice(earlier, name));
     }
-    successors.push(originals);
-    earlier = await findEarlierState(earlier, name, options);
+    found = await findEarlierState(earlier, name, options);
   }
   if (choices.length === 1) return;
-  const rest = earlier === undefined ? "" : ", or --to for an even earlier one";
+  const rest = found === undefined ? "" : ", or --to for an even earlier one";
   throw new ProglogError(
     "invalid_argument",
     `Cannot restore ${
@@ -58,18 +70,22 @@ export async function checkUnambiguous(
 
 /**
  * Resolves to the last state in which another topic had a name, shortly before the topic
- * in `state` got it. It goes by entries, because a clock may have been wrong.
+ * in `state` got it, and to that successor. It goes by entries, because a clock may have
+ * been wrong.
  */
 async function findEarlierState(
   state: ArchivedState,
   name: string,
   options: RestoreReadOptions,
-): Promise<ArchivedState | undefined> {
+): Promise<{ earlier: ArchivedState; successor: Successor } | undefined> {
   const partitions = listPartitions(state, name);
   // The name may be that of a later partition.
   const id = state.sections.logs.findId(name)!;
   const hasName = ({ logs }: Sections): boolean => logs.findId(name) === id;
+  let sourceIndex = Infinity;
   const hasOther = ({ logs }: Sections): boolean => {
+    // A log names its source only until its restore is complete, which this search passes.
+    sourceIndex = Math.min(sourceIndex, readSourceIndex(logs.settings(id)));
     const other = logs.findId(name);
     return other !== undefined && other !== id &&
       !isBeingRestored(logs.settings(other)!);
@@ -79,7 +95,31 @@ async function findEarlierState(
   const pointsMax = partitions.some(({ labels }) => labels.has(ORIGIN_LABEL))
     ? Infinity
     : EARLIER_POINTS_MAX;
-  return await findRecentState(hasOther, { ...options, index, pointsMax });
+  const earlier = await findRecentState(hasOther, {
+    ...options,
+    index,
+    pointsMax,
+  });
+  return earlier && { earlier, successor: { partitions, sourceIndex } };
+}
+
+/** Returns the entry as of which a log is being restored, or Infinity. */
+function readSourceIndex(log: Pick<LogState, "labels"> | undefined): number {
+  for (const label of log?.labels.keys() ?? []) {
+    if (!label.startsWith(LOG_SETTINGS.copyPositions.label)) continue;
+    const match = SOURCE_ID.exec(label);
+    if (match !== null) return Number(match[1]);
+  }
+  return Infinity;
+}
+
+/** Returns the last entry that has written the schedules, job IDs, results or waiting jobs of a topic. */
+function findLastJobChange(
+  partitions: readonly LogState[],
+  { logs }: Sections,
+): number {
+  return partitions.flatMap(({ id }) => logs.listHidden(id))
+    .reduce((last, id) => Math.max(last, logs.get(id)!.lastIndex), 0);
 }
 
 /**

@@ -69,7 +69,7 @@ export async function extractTopics(
       if (state.sections.logs.findId(from) !== undefined) continue;
       throw new ProglogError(
         "not_found",
-        `Cannot restore topic "${from}": it did not exist at ${time}; omit --to to restore its last state`,
+        `Cannot restore topic "${from}": it did not exist at ${time}; without --to and --to-entry, the command searches the archive for its last state`,
       );
     }
     if (

@@ -96,7 +96,10 @@ Deno.test("restore URL --topic restores a topic into a running cluster", async (
 
   await t.step("but not as of a time after its deletion", async () => {
     const err = await fail(source, `backup restore ${url} --to 0s --topic pay`);
-    assert.match(err, /topic "pay": it did not exist at .*omit --to/);
+    assert.match(
+      err,
+      /topic "pay": it did not exist at .*searches the archive/,
+    );
   });
 
   await t.step("by default as it was right before its deletion", async () => {
@@ -506,5 +509,36 @@ Deno.test("restore URL --topic restores a topic again that has only a schedule",
     await run(cluster, "topics delete mail --yes");
     await run(cluster, `backup restore ${url} --topic mail`);
     assert.deepEqual((await queue.schedules()).map(({ id }) => id), ["leap"]);
+  }
+});
+
+Deno.test("restore URL --topic offers an earlier topic whose job data a stale restore lacks", async (t) => {
+  await using cluster = await TestCluster.start();
+  const url = await enableArchive(cluster);
+  await waitForArchive(cluster, url);
+  const file = `${cluster.directory}/f`;
+  for (const [name, source] of [["mail", url], ["sms", file]]) {
+    await t.step(
+      `from ${source === url ? "the archive" : "a file"}`,
+      async () => {
+        const queue = cluster.client.queue(name);
+        await queue.add("x", { id: "a" });
+        await queue.schedule("old", { cron: "0 0 29 2 *" });
+        const { index } = await cluster.client.backups.readState();
+        if (source === file) await run(cluster, `backup take ${file}`);
+        await queue.schedule("new", { cron: "0 0 29 2 *" });
+        await run(cluster, `topics delete ${name} --yes`);
+        await waitForArchive(cluster, url);
+        const to = source === url ? ` --to-entry ${index}` : "";
+        await run(cluster, `backup restore ${source} --topic ${name}${to}`);
+        await run(cluster, `topics delete ${name} --yes`);
+        const restore = `backup restore ${url} --topic ${name}`;
+        const [, first] = /several topics .*? --to-entry (\d+)/
+          .exec(await fail(cluster, restore));
+        await run(cluster, `${restore} --to-entry ${first}`);
+        const ids = (await queue.schedules()).map(({ id }) => id);
+        assert.deepEqual(ids, ["new", "old"]);
+      },
+    );
   }
 });

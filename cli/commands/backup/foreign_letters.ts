@@ -2,6 +2,7 @@
  * Reports the dead letters that a restored queue lists, but that belong to none of its jobs.
  * A restore leaves them unresolved, because one may be the only copy of its job.
  */
+import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import {
@@ -11,6 +12,7 @@ import {
   nameQueues,
 } from "../../shared/queue_names.ts";
 import { formatInteger } from "../../text/units.ts";
+import type { BackupContents } from "./read_backup.ts";
 import type { LogSelection } from "./restore_logs.ts";
 
 /** Resolves to a warning for each restored queue that lists dead jobs of another topic. */
@@ -35,6 +37,34 @@ export async function describeForeignLetters(
         `warning: cannot check ${log} for dead jobs of an earlier topic: ${error.message}`,
       );
     }
+  }
+  return warnings;
+}
+
+/**
+ * Resolves to a warning for each topic of dead jobs that has grown since the backup, and
+ * that a restored queue would use. Only that queue can tell which letters are unresolved.
+ */
+export async function predictForeignLetters(
+  client: ProglogClient,
+  { head, sections: { logs } }: BackupContents,
+  selections: readonly LogSelection[],
+): Promise<string[]> {
+  const warnings: string[] = [];
+  for (const { name, ended } of selections) {
+    if (!ended?.size) continue;
+    const log = deadLetterLogName(name);
+    const live = await client.logs.describe(log).catch((error) => {
+      if (!isProglogError(error)) throw error;
+    });
+    if (live === undefined) continue;
+    const id = logs.findId(log);
+    const isSame = client.clusterId === head.clusterId && id === live.id;
+    const knownEnd = isSame ? logs.get(id)!.nextOffset : 0;
+    if (live.nextOffset <= Math.max(knownEnd, live.lowestOffset)) continue;
+    warnings.push(
+      `warning: topic ${log} has dead jobs that the backup may lack. Unless they are resolved, the restored queues list them too. A job that died after the restored state may be in its queue as well, and a retry then runs it twice`,
+    );
   }
   return warnings;
 }

@@ -47,7 +47,10 @@ import {
   toRestoredLog,
 } from "./restore_logs.ts";
 import { findLetterLogId } from "./ended_jobs.ts";
-import { describeForeignLetters } from "./foreign_letters.ts";
+import {
+  describeForeignLetters,
+  predictForeignLetters,
+} from "./foreign_letters.ts";
 import { describeFormerOwners } from "./former_owners.ts";
 import { hasJobData, planLedgers } from "./check_ledgers.ts";
 import { isRestorable } from "./restore_queues.ts";
@@ -466,7 +469,7 @@ async function restoreSelected(
         ledgers,
       });
       const letters = isDryRun
-        ? []
+        ? await predictForeignLetters(client, contents, selections)
         : await describeForeignLetters(client, selections);
       const lines = [...notices, ...owners, ...letters];
       return { selections, skipped, notices: lines, retention };

@@ -29,6 +29,14 @@ Deno.test("restore --topic reports the letters of jobs that died after the backu
   await run(cluster, "topics delete mail --yes");
   const restore = `backup restore ${file} --topic mail`;
   assert.doesNotMatch(await run(cluster, `${restore}=copy`), /warning/);
+  assert.doesNotMatch(
+    await run(cluster, `${restore}=other --dry-run`),
+    /warning/,
+  );
+  assert.match(
+    await run(cluster, `${restore} --dry-run`),
+    /warning: topic mail.dead has dead jobs that the backup may lack/,
+  );
   assert.match(
     await run(cluster, restore),
     /warning: queue mail also lists 2 dead jobs .* `proglog queues jobs mail --state dead`/,

@@ -40,18 +40,22 @@ export function letterOption() {
   );
 }
 
-/** Formats jobs as a table. Columns that are empty in every row are omitted. */
+/**
+ * Formats jobs as a table. Columns that are empty in every row are omitted. `log` is their
+ * partition, if the caller may describe that.
+ */
 export function formatJobTable(
   jobs: readonly JobInfo[],
   nowMs: number,
   width: number,
+  log?: LogInfo,
 ): string[] {
   const rows = jobs.map((job) => ({
     JOB: `${job.offset}`,
     ID: escapeInvisible(job.id ?? ""),
     STATE: job.isCanceled ? "canceled" : job.state,
     FAILURES: `${job.attempts}`,
-    WHEN: formatJobTime(job, nowMs),
+    WHEN: formatJobTime(job, nowMs, log),
     WORKER: escapeInvisible(job.worker ?? ""),
     // The offset of a foreign job belongs to another job, so only --letter selects it.
     "--letter": job.isForeign ? `${job.letter ?? ""}` : "",
@@ -92,7 +96,11 @@ export function formatJobTable(
   );
 }
 
-function formatJobTime(job: JobInfo, nowMs: number): string {
+function formatJobTime(
+  job: JobInfo,
+  nowMs: number,
+  log: LogInfo | undefined,
+): string {
   const { state, dueMs = 0, appendTimeMs, finishedMs } = job;
   if (finishedMs !== undefined) {
     return `finished ${formatElapsed(nowMs - finishedMs)}`;
@@ -102,7 +110,7 @@ function formatJobTime(job: JobInfo, nowMs: number): string {
   if (state === "dead") return `died ${formatElapsed(elapsedMs)}`;
   return dueMs > 0
     ? `due for ${formatDuration(Math.max(0, elapsedMs))}`
-    : `added ${formatElapsed(elapsedMs)}`;
+    : `${describeAppend(job, log)} ${formatElapsed(elapsedMs)}`;
 }
 
 function formatPreview(job: JobInfo): string {

@@ -323,7 +323,12 @@ async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
       ) {
         printEscaped(`${describePartition(place)}:`);
       }
-      printJobs(await listJobs(client, info, query), { ...options, ...query });
+      const listing = await listJobs(client, info, query);
+      const isTable = !options.json && listing.jobs.length > 0;
+      const partition = isTable
+        ? await tryDescribeLog(client, info.log)
+        : undefined;
+      printJobs(listing, { ...options, ...query, partition });
     }
   });
 }
@@ -352,7 +357,8 @@ async function listJobs(
 
 function printJobs(
   { log, queue, jobs, isTruncated, unwritten }: Listing,
-  { json, emptyMessage }: {
+  { json, emptyMessage, partition }: {
+    readonly partition: LogInfo | undefined;
     readonly json: boolean;
     readonly emptyMessage: string;
   },
@@ -370,7 +376,9 @@ function printJobs(
   if (unwritten) printEscaped(describeUnwrittenLetters(unwritten));
   else if (jobs.length === 0) printEscaped(emptyMessage);
   if (jobs.length === 0) return;
-  for (const line of formatJobTable(jobs, Date.now(), outputWidth())) {
+  for (
+    const line of formatJobTable(jobs, Date.now(), outputWidth(), partition)
+  ) {
     printEscaped(line);
   }
   if (isTruncated) {

@@ -50,6 +50,8 @@ Deno.test("queues show does not report the time of a restore as that of an addit
     const details = await run(cluster, `queues show ${job}`);
     assert.deepEqual(details.match(/^(added|restored)/gm), [label], job);
   }
+  const listing = await run(cluster, "queues jobs copy");
+  assert.deepEqual(listing.match(/added|restored/g), ["restored", "added"]);
 });
 
 Deno.test("queues show does not report a job that a restore has omitted as canceled", async () => {

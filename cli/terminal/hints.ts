@@ -343,6 +343,8 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
   "queues conflict": "See the state of a job with `proglog queues show`",
   "queues not_found":
     "List the queues with `proglog queues`, and their jobs with `proglog queues jobs`",
+  "queues schedule not_found":
+    "List the schedules with `proglog queues schedule TOPIC`, and the topics with `proglog topics`",
   "repair recover locked": "Stop the agent of this directory first",
   "backup enable conflict":
     "To move to another archive, copy the topics to a new cluster with `proglog copy`",

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { TestCluster } from "../../support/cluster.ts";
 import { proglog } from "../../support/proglog.ts";
+import { withSecureCluster } from "../../support/secure_cluster.ts";
 
 Deno.test("commands print and accept the taught names of partitions and readers", async (t) => {
   await using cluster = await TestCluster.start();
@@ -77,3 +78,11 @@ Deno.test("commands print and accept the taught names of partitions and readers"
     },
   );
 });
+
+Deno.test("queues schedule advises the list of schedules if one is missing", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("queues set mail", /mail/);
+    await expect("queues schedule mail x --run", /List the schedules/, {
+      code: 1,
+    });
+  }));

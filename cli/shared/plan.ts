@@ -191,7 +191,9 @@ function needsConfirmation(
   { records, voters, cursors, isDestructive = false }: ConfirmablePlan,
 ): boolean {
   return isDestructive || records > 0 || voters !== undefined ||
-    cursors.some(({ repeated, skipped }) => repeated === 0 || skipped > 0);
+    cursors.some(({ fromOffset, toOffset, repeated, skipped }) =>
+      toOffset >= fromOffset || repeated === 0 || skipped > 0
+    );
 }
 
 /** The options for the text of a plan. */

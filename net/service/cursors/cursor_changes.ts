@@ -16,6 +16,7 @@ import {
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
+import { countStoredJobs } from "../../../core/cluster/queues/store_state.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -205,7 +206,7 @@ export async function resetCursor(
   const isReplay = position.start === Start.EARLIEST;
   const move = { queue, toOffset: offset, isReplay };
   const dropped = await planDroppedJobs(raftGroup, call, move);
-  const openCount = queue.finished.countOpenBelow(offset);
+  const queuePlan = toQueuePlan(plan, move, dropped);
   const revived = await describeRevivedJobs(raftGroup, call, move);
   const scope = { replica, call };
   const resetQueue = async (): Promise<void> => {
@@ -216,23 +217,39 @@ export async function resetCursor(
     if (!request.dryRun) await resetQueue();
   } else if (request.dryRun) previewFeature(scope, FEATURES.jobStores);
   else await withFeature(scope, FEATURES.jobStores, resetQueue);
-  const remarks = [...plan.remarks, ...revived];
-  const fullPlan = addDroppedJobs({ ...plan, remarks }, dropped, openCount);
-  return { plan: planReport(fullPlan, request) };
+  const remarks = [
+    ...plan.remarks,
+    ...revived,
+    ...describeDroppedJobs(dropped),
+  ];
+  return { plan: planReport({ ...queuePlan, remarks }, request) };
 }
 
-/** Adds the stored jobs that a reset drops to its plan. */
-function addDroppedJobs(
+/**
+ * Makes the plan of a cursor's move count jobs. A reset forgets all finished jobs from its
+ * target on, so even a move forward repeats those that have overtaken an open one.
+ */
+function toQueuePlan(
   plan: Plan,
+  { queue, toOffset }: {
+    readonly queue: QueueState;
+    readonly toOffset: number;
+  },
   dropped: DroppedJobs,
-  openCount: number,
 ): Plan {
+  const { finished, store } = queue;
+  const openCount = finished.countOpenBelow(toOffset);
+  const end = Math.max(finished.end, toOffset);
+  const finishedCount = end - toOffset -
+    (finished.countOpenBelow(end) - openCount);
+  // The main line counts the open jobs of the store as finished.
+  const keptCount = countStoredJobs(store) - dropped.count;
   return {
     ...plan,
-    remarks: [...plan.remarks, ...describeDroppedJobs(dropped)],
-    cursors: plan.cursors.map((move) =>
-      toQueueMove(move, { openCount, storedCount: dropped.count })
-    ),
+    cursors: plan.cursors.map((move) => ({
+      ...toQueueMove(move, { openCount, storedCount: dropped.count }),
+      repeated: Math.max(0, finishedCount - keptCount),
+    })),
   };
 }
 

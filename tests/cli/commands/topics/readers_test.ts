@@ -3,7 +3,10 @@
 import assert from "node:assert/strict";
 import { TERMINAL_PROMPTER } from "../../../../cli/shared/prompt.ts";
 import { replace } from "../../support/proglog.ts";
-import { withSecureCluster } from "../../support/secure_cluster.ts";
+import {
+  type SecureCluster,
+  withSecureCluster,
+} from "../../support/secure_cluster.ts";
 
 Deno.test("proglog groups manages readers of all kinds", (t) =>
   withSecureCluster(async ({ root, run, expect }) => {
@@ -187,4 +190,25 @@ Deno.test("a script that names a cursor without --kind is not told of a group", 
     const { err } = await run("groups describe c");
     assert.match(err, /means a consumer group.* --kind cursor --topic default/);
     assert.doesNotMatch(err, /ambiguous/);
+  }));
+
+/** Creates the queue "mail", in which job 0 is open, and jobs 1 to 3 have ended. */
+async function createStuckQueue({ expect }: SecureCluster): Promise<void> {
+  await expect("queues set mail", /mail/);
+  await expect("produce -t mail stuck a b c", /0/);
+  await expect("queues discard mail 1 2 3 --yes", /3 jobs/);
+}
+
+Deno.test("groups reset counts the finished jobs behind an open one as repeated", () =>
+  withSecureCluster(async (cluster) => {
+    await createStuckQueue(cluster);
+    await cluster.expect("produce -t mail open", /4/);
+    const reset = "groups reset mail --kind queue --to";
+    for (
+      const [to, ...counts] of [[0, 0, 3], [1, 1, 3], [3, 1, 1], [5, 2, 0]]
+    ) {
+      const out = await cluster.expect(`${reset} ${to} --dry-run --json`, /./);
+      const [{ skipped, repeated }] = JSON.parse(out).cursors;
+      assert.deepEqual([skipped, repeated], counts, `--to ${to}`);
+    }
   }));

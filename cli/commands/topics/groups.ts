@@ -55,6 +55,7 @@ import {
 } from "./group_output.ts";
 import { copyOffsets } from "./copy_offsets.ts";
 import {
+  findChangedReader,
   findCursorReader,
   listCursorReaders,
   listReadersByTitle,
@@ -205,12 +206,7 @@ function resetCommand(): AnyCommand {
         const use = topic && !("by" in position) ? "creation" : undefined;
         const reader = await withClient(
           options,
-          (client) =>
-            findCursorReader(client, name, {
-              ...values,
-              use,
-              acceptsTitle: true,
-            }),
+          (client) => findChangedReader(client, name, { ...values, use }),
         );
         const target = reader &&
           { ...toTarget(reader), ...partition && { partitions: partition } };
@@ -297,8 +293,7 @@ function deleteCommand(): AnyCommand {
         const name = names[0]!;
         const reader = await withClient(
           options,
-          (client) =>
-            findCursorReader(client, name, { ...values, acceptsTitle: true }),
+          (client) => findChangedReader(client, name, values),
         );
         const change = deleteCursor(reader?.name ?? toCursorName(name));
         if (reader) return await changeCursor(cmd, change, toTarget(reader));

@@ -49,6 +49,8 @@ interface PlacedCursor extends CursorInfo {
   readonly queue: QueueInfo | undefined;
   /** The number of records in its partition that an open transaction withholds. */
   readonly withheldRecords: number;
+  /** The offset after the last readable record of its partition. */
+  readonly endOffset: number;
 }
 
 /** Returns the cursors and queues that match and are visible, of one name or of all. */
@@ -64,15 +66,19 @@ export async function listCursorReaders(
     .filter(({ cursor }) => cursor === (name ?? cursor));
   const logs = infos.map(({ log }) => log);
   const findPartition = await lookUpPartitions(client, logs);
-  const withheld = await countWithheld(client, logs);
+  const ends = await readEnds(client, logs);
   const cursors: PlacedCursor[] = [];
   for (const info of infos) {
     const { log, cursor } = info;
     const { topic, partition } = findPartition(log);
     const queue = queues.get(log)?.find(({ queue }) => queue === cursor);
     if (topics && !selected.has(topic) && !selected.has(log)) continue;
-    const withheldRecords = withheld.get(log) ?? 0;
-    cursors.push({ ...info, topic, partition, queue, withheldRecords });
+    // The lag omits finished jobs and offsets without a record, so it gives only an estimate.
+    const end = ends.get(log) ?? {
+      endOffset: info.nextOffset + info.lostRecords + info.lagRecords,
+      withheldRecords: 0,
+    };
+    cursors.push({ ...info, ...end, topic, partition, queue });
   }
   cursors.sort((a, b) => a.partition - b.partition);
   const toKey = (it: PlacedCursor) => `${it.cursor} ${it.topic} ${!it.queue}`;
@@ -80,16 +86,21 @@ export async function listCursorReaders(
   return readers.filter((reader) => reader.kind === (kind ?? reader.kind));
 }
 
-/** Returns the number of withheld records by log. It asks only if there are `logs`. */
-async function countWithheld(
+/** Returns the ends of the visible logs. It asks only if there are `logs`. */
+async function readEnds(
   client: ProglogClient,
   logs: readonly string[],
-): Promise<ReadonlyMap<string, number>> {
+): Promise<
+  ReadonlyMap<string, Pick<PlacedCursor, "endOffset" | "withheldRecords">>
+> {
   const infos = logs.length === 0 ? [] : await listLogsIfPossible(client);
   return new Map(
     infos.map((
       { name, nextOffset, stableOffset = nextOffset },
-    ) => [name, nextOffset - stableOffset]),
+    ) => [name, {
+      endOffset: stableOffset,
+      withheldRecords: nextOffset - stableOffset,
+    }]),
   );
 }
 
@@ -115,7 +126,7 @@ function toReader(cursors: readonly PlacedCursor[]): Reader {
   const partitions = cursors.map((info) => ({
     partition: info.partition,
     committedOffset: info.nextOffset,
-    nextOffset: info.nextOffset + info.lostRecords + info.lagRecords,
+    nextOffset: info.endOffset,
     lag: sumLag([info]),
     memberId: queue ? undefined : info.holder,
   }));
@@ -202,6 +213,40 @@ export async function findCursorReader(
     choices.join(" or ")
   }`;
   throw new ProglogError("invalid_argument", message);
+}
+
+/** Like `findCursorReader`, for a command that changes the reader. */
+export async function findChangedReader(
+  client: ProglogClient,
+  name: string,
+  filter: NameFilter,
+): Promise<Reader | undefined> {
+  const reader = await findCursorReader(client, name, {
+    ...filter,
+    acceptsTitle: true,
+  });
+  if (reader === undefined) await noteListedQueue(client, name, filter);
+  return reader;
+}
+
+/** Prints a notice if a name means a missing group, while the list shows a queue under it. */
+async function noteListedQueue(
+  client: ProglogClient,
+  name: string,
+  filter: ReaderFilter,
+): Promise<void> {
+  if (filter.kind !== undefined || await hasGroup(client, name)) return;
+  const queues = await listReadersByTitle(
+    client,
+    { ...filter, kind: "queue" },
+    name,
+  );
+  if (queues.length === 0) return;
+  printNotice(
+    `${
+      quoteName(name)
+    } means a consumer group here, not the queue that \`proglog groups\` lists under that name. For the queue, add --kind queue`,
+  );
 }
 
 /** Reports whether a consumer group exists and is visible. */

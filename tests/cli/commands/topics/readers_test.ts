@@ -212,3 +212,17 @@ Deno.test("groups reset counts the finished jobs behind an open one as repeated"
       assert.deepEqual([skipped, repeated], counts, `--to ${to}`);
     }
   }));
+
+Deno.test("groups describe shows the end of a queue's partition", () =>
+  withSecureCluster(async (cluster) => {
+    await createStuckQueue(cluster);
+    await cluster.expect("groups describe mail", /^mail +0 +0 +4 +1 /m);
+  }));
+
+Deno.test("groups reset and delete point out a queue that is listed under the name", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("queues set mail", /mail/);
+    const notice = /not the queue .* add --kind queue/;
+    await expect("groups delete mail --yes", notice, { code: 1 });
+    await expect("groups reset mail --topic mail --to latest --yes", notice);
+  }));

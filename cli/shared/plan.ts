@@ -314,13 +314,15 @@ function formatCursorChanges(
   const omittedLines = omittedCount > 0
     ? [`and ${omittedCount} more ${usesStoredNames ? "cursors" : "positions"}`]
     : [];
-  const hasOpenJobs = cursors.some(({ holder, skipped }) =>
-    holder === QUEUE_HOLDER && skipped > 0
-  );
+  const jobCount = cursors.filter(({ holder }) => holder === QUEUE_HOLDER)
+    .reduce((sum, { skipped }) => sum + skipped, 0);
+  const jobs = `${omittedCount > 0 ? "at least " : ""}${jobCount} open ${
+    jobCount === 1 ? "job" : "jobs"
+  }`;
   return [
-    ...isDeletion && hasOpenJobs
+    ...isDeletion && jobCount > 0
       ? [
-        "this deletes the open jobs of the topic's queues, which the workers have not finished",
+        `this deletes ${jobs}, which the workers have not finished`,
       ]
       : [],
     ...isDeletion

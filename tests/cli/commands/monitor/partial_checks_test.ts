@@ -133,7 +133,7 @@ Deno.test("topics delete warns of open jobs, and claims no workers", () =>
     const line = "topics delete mail --dry-run";
     assert.doesNotMatch(await expect(line, /would delete/), /open jobs/);
     await expect("produce --topic mail a b", /0/);
-    await expect(line, /\nthis deletes the open jobs of the topic's queues/);
+    await expect(line, /\nthis deletes 2 open jobs, which/);
   }));
 
 Deno.test("users disable does not call a subject of policy.csv unknown", () =>

@@ -277,7 +277,7 @@ function renderCursor(cursor: AffectedCursor, locate: Locate) {
   const consumerNote = holder === ""
     ? ""
     : holder === QUEUE_HOLDER
-    ? "; its workers are disconnected"
+    ? "; its workers, if any, are disconnected"
     : `; the current consumer ${holder} is stopped`;
   const reader = name === QUEUE_NAME_DEFAULT
     ? "the queue"

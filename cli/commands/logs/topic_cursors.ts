@@ -67,7 +67,7 @@ export async function changeTopicCursor(
   }
   if (mode === "do") await applyAll(change, { logs, plans });
   const missingCount = allLogs.length - logs.length;
-  const remarks = logs.flatMap((log) => plans.get(log)!.remarks);
+  const remarks = [...new Set(logs.flatMap((log) => plans.get(log)!.remarks))];
   return {
     ...plans.get(logs[0]!)!,
     change: `${verb} ${title}`,

@@ -136,7 +136,7 @@ function toReader(cursors: readonly PlacedCursor[]): Reader {
   return {
     name,
     kind: queue ? "queue" : "cursor",
-    state: queue?.isPaused ? "Paused" : memberCount > 0 ? "Stable" : "Empty",
+    state: describeState(cursors, memberCount),
     owner: undefined,
     protocolType: "",
     protocol: "",
@@ -147,6 +147,16 @@ function toReader(cursors: readonly PlacedCursor[]): Reader {
     topics: [{ topic, lag, uncommittedCount: 0, partitions }],
     members: [],
   };
+}
+
+function describeState(
+  cursors: readonly PlacedCursor[],
+  memberCount: number,
+): string {
+  const pausedCount = cursors.filter(({ queue }) => queue?.isPaused).length;
+  if (pausedCount === cursors.length) return "Paused";
+  if (pausedCount > 0) return "PartlyPaused";
+  return memberCount > 0 ? "Stable" : "Empty";
 }
 
 /** Returns the total lag of cursors. That of a queue counts its open jobs. */

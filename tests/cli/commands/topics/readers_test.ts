@@ -226,3 +226,41 @@ Deno.test("groups reset and delete point out a queue that is listed under the na
     await expect("groups delete mail --yes", notice, { code: 1 });
     await expect("groups reset mail --topic mail --to latest --yes", notice);
   }));
+
+Deno.test("groups calls a queue paused only if all its partitions are", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("topics create mail --partitions 2", /created/);
+    await expect("queues set mail", /mail/);
+    for (const partition of [0, 1]) {
+      await expect(`queues pause --topic mail -p ${partition}`, /paused/);
+      await expect("groups", /^mail +queue +mail +PartlyPaused /m);
+      await expect("queues resume --topic mail", /resumed/);
+    }
+    await expect("queues pause --topic mail", /paused/);
+    await expect("groups", /^mail +queue +mail +Paused /m);
+  }));
+
+Deno.test("groups delete prints a remark on all partitions once", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("topics create mail --partitions 2", /created/);
+    await expect("queues set mail", /mail/);
+    for (const p of [0, 1]) await expect(`produce -t mail -p ${p} a`, /0/);
+    const out = await expect("groups delete mail --kind queue --dry-run", /./);
+    assert.equal(out.match(/opens the queue again/g).length, 1);
+  }));
+
+Deno.test("groups reset does not count a waiting job as repeated", () =>
+  withSecureCluster(async ({ expect, root }) => {
+    const queue = root.queue("mail");
+    await queue.add("x", { id: "later", delayMs: 3_600_000 });
+    await queue.add("x", { id: "done" });
+    const worker = queue.work(() => "sent");
+    await queue.waitFor("done");
+    await worker.close();
+    const reset = "groups reset mail --kind queue --dry-run --json --to";
+    for (const [to, ...counts] of [[0, 0, 1], [1, 1, 1], [2, 1, 0]]) {
+      const out = await expect(`${reset} ${to}`, /./);
+      const [{ skipped, repeated }] = JSON.parse(out).cursors;
+      assert.deepEqual([skipped, repeated], counts, `--to ${to}`);
+    }
+  }));

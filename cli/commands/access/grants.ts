@@ -111,7 +111,38 @@ export function grantCommand(): AnyCommand {
         command,
         toChanges("put", buildGrants("allow", principal, permissions)),
       );
+      await warnOfDenials(command, principal, permissions);
     });
+}
+
+/** Warns if a denial overrides a permission that was granted to a user. */
+async function warnOfDenials(
+  command: ClientCommand,
+  { kind, name: subject }: Principal,
+  permissions: readonly Permission[],
+): Promise<void> {
+  if (kind !== "user") return;
+  const options = { ...readClientOptions(command), isQuiet: true };
+  await withClient(options, async ({ access }) => {
+    for (const permission of permissions) {
+      // The cluster explains only single resources.
+      const { isPrefix, log } = permission.resource;
+      if (isPrefix || log?.isPrefix) continue;
+      const { grant, reason } = await access.explain({
+        subject,
+        ...permission,
+      });
+      if (grant?.effect !== "deny") continue;
+      printNotice(
+        `${
+          formatPermission(permission)
+        } is still denied to ${subject}: ${reason}`,
+      );
+    }
+  }).catch((error) => {
+    // The change has succeeded, and its caller may lack the permission to ask.
+    if (!isProglogError(error)) throw error;
+  });
 }
 
 /** Creates the `access deny` command. */

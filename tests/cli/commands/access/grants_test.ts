@@ -1,0 +1,19 @@
+/** Tests the warnings of `proglog access grant`. */
+import assert from "node:assert/strict";
+import { withSecureCluster } from "../../support/secure_cluster.ts";
+
+Deno.test("access grant warns if a denial overrides the grant", () =>
+  withSecureCluster(async ({ expect, run }) => {
+    await expect("users create shop", /added/);
+    await expect("access deny shop produce:pay* --yes", /added/);
+    for (const flags of [" --dry-run", "", ""]) {
+      await expect(
+        `access grant shop produce:payments${flags}`,
+        /produce:payments is still denied to shop: the rule "deny shop produce:pay\*"/,
+      );
+    }
+    for (const permission of ["produce:orders", "consume:pay*"]) {
+      const { code, err } = await run(`access grant shop ${permission}`);
+      assert.deepEqual([code, err], [0, ""]);
+    }
+  }));

@@ -267,13 +267,7 @@ function describeVoters(voterSet: VoterSet): string {
 
 function renderCursor(cursor: AffectedCursor, locate: Locate) {
   const { name, log, fromOffset, toOffset, holder } = cursor;
-  const [skipped, repeated] = [cursor.skipped, cursor.repeatedRecords]
-    .map(Number) as [number, number];
-  const effect = skipped > 0
-    ? `skips ${pluralize(skipped, "record")}`
-    : repeated > 0
-    ? `reads ${pluralize(repeated, "record")} again`
-    : "misses nothing";
+  const effect = describeEffect(cursor);
   const consumerNote = holder === ""
     ? ""
     : holder === QUEUE_HOLDER
@@ -286,4 +280,16 @@ function renderCursor(cursor: AffectedCursor, locate: Locate) {
   return html`<strong>${capitalize(reader)}</strong> in ${partition}: offset ${
     formatCount(Number(fromOffset))
   } → ${formatCount(Number(toOffset))}, ${effect}${consumerNote}`;
+}
+
+/** Describes what a move does to a reader. A queue can both skip and repeat jobs. */
+export function describeEffect(
+  cursor: Pick<AffectedCursor, "skipped" | "repeatedRecords">,
+): string {
+  const skipped = Number(cursor.skipped);
+  const repeated = Number(cursor.repeatedRecords);
+  return [
+    skipped > 0 && `skips ${pluralize(skipped, "record")}`,
+    repeated > 0 && `reads ${pluralize(repeated, "record")} again`,
+  ].filter(Boolean).join(" and ") || "misses nothing";
 }

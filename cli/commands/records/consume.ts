@@ -305,6 +305,13 @@ async function consume(command: ConsumeCommand): Promise<void> {
   const from: StartPosition = sinceMs === undefined
     ? options.offset
     : { start: "time", offset: sinceMs };
+  if (
+    from.start === "time" && (options.until ?? Infinity) < Number(from.offset)
+  ) {
+    printNotice(
+      "--until is before the start; a duration such as 2h means that long ago",
+    );
+  }
   const progress = options.follow ? undefined : createProgress(options);
   try {
     const { log, topic, follow, consistency } = options;

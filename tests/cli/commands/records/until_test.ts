@@ -46,3 +46,14 @@ Deno.test("consume --until reads past a record of a clock that was ahead", async
     );
   }
 });
+
+Deno.test("consume warns if --until is before --since", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("pay", "a");
+  const run = (times: string) =>
+    cluster.run(`consume -t pay ${times}`.split(" "));
+  const { code, out, err } = await run("--since 1h --until 2h");
+  assert.deepEqual([code, out], [0, ""]);
+  assert.match(err, /--until is before the start/);
+  assert.equal((await run("--since 2h --until 1h")).err, "");
+});

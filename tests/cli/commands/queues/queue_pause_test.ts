@@ -168,3 +168,20 @@ Deno.test("queues retry says that a paused queue does not run the job", async ()
     assert.match(out, /1 waiting job: due\n.* is paused.*queues resume/);
   }
 });
+
+Deno.test("queues pause and resume name partition 0 if they change only that", async () => {
+  await using cluster = await TestCluster.start();
+  const run = async (line: string) => (await cluster.run(line.split(" "))).out;
+  await run("topics create mail --partitions 2");
+  await run("queues set mail");
+  for (const target of ["mail", "--topic mail --partition 0"]) {
+    assert.equal(
+      await run(`queues pause ${target}`),
+      "paused queue mail (partition 0)\n",
+    );
+    assert.equal(
+      await run(`queues resume ${target}`),
+      "resumed queue mail (partition 0)\n",
+    );
+  }
+});

@@ -242,6 +242,11 @@ function isMember({ contacted }: FirstContact): boolean {
   return contacted.clusterId !== "";
 }
 
+/** Reports whether a node votes. The leader does. */
+export function isVoter({ role }: NodeSnapshot): boolean {
+  return role === "voter" || role === "leader";
+}
+
 /**
  * Returns the number of further voters that may fail. A voter with an expired certificate
  * does not count: it keeps its link to the leader, but no other node can connect to it.
@@ -249,9 +254,7 @@ function isMember({ contacted }: FirstContact): boolean {
 export function countToleratedFailures(
   { log, nodes }: ClusterSnapshot,
 ): number {
-  const voters = nodes.filter(({ role }) =>
-    role === "voter" || role === "leader"
-  );
+  const voters = nodes.filter(isVoter);
   const usable = voters.filter(({ certificateError }) =>
     certificateError?.kind !== "server_certificate"
   );

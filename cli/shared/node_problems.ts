@@ -4,6 +4,7 @@
  */
 import { formatEntryCount } from "../../core/cluster/tables.ts";
 import { quoteName } from "../../core/names.ts";
+import { majority } from "../../core/raft/quorum.ts";
 import { DAY_MS } from "../../core/timing/time.ts";
 import { parseFullFollowers } from "../../core/text/full_disks.ts";
 import { formatDuration, formatSize } from "../../core/text/units.ts";
@@ -160,20 +161,37 @@ function isFollower({ logs }: Status): boolean {
   return logs[0]?.raft?.isLeader === false;
 }
 
+/** A voter, with its status if it has responded. */
+interface Voter {
+  readonly status: Status | undefined;
+  readonly certificateError?: { readonly kind: string } | undefined;
+}
+
 /**
- * Returns the number of voters that can fail before only those with a full disk are left.
- * A follower with a full disk still replicates, but as the leader it rejects appends.
+ * Returns the number of voters that may fail before writes stop, judging by their own
+ * statuses. Writes need a majority that has disk space, and a leader. A drained follower
+ * votes, but does not take over.
  */
-export function countSpareLeaders(
-  voters: readonly {
-    readonly status: Pick<Status, "failedChecks"> | undefined;
-  }[],
-): number {
-  const reachable = voters.flatMap(({ status }) => status ?? []);
-  const fullCount = reachable.filter(hasFullDisk).length;
-  return fullCount === 0
-    ? Infinity
-    : Math.max(0, reachable.length - fullCount - 1);
+export function countSpareVoters(voters: readonly Voter[]): number {
+  const writable = voters.filter(({ status, certificateError }) =>
+    status === undefined
+      ? certificateError && certificateError.kind !== "server_certificate"
+      : !hasFullDisk(status)
+  );
+  const candidates = writable.filter(({ status }) =>
+    status === undefined || !isDrained(status) || status.logs[0]?.raft?.isLeader
+  );
+  return Math.min(
+    writable.length - majority(voters.length),
+    candidates.length - 1,
+  );
+}
+
+/** Reports whether a node is drained or stopping. */
+export function isDrained(
+  { failedChecks }: Pick<Status, "failedChecks">,
+): boolean {
+  return failedChecks.some(({ name }) => name === "not_draining");
 }
 
 /** Reports whether a node's own disk is too full for it to accept appends. */

@@ -1,6 +1,6 @@
 /** Finds the nodes that cannot take over from a drained node, or would harm clients or backups. */
 import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
-import { hasFullDisk } from "../../shared/node_problems.ts";
+import { hasFullDisk, isDrained } from "../../shared/node_problems.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 
 /** Returns a warning for each problem that a node other than `drained` would have as the leader. */
@@ -37,7 +37,7 @@ export function describeAbsentVoters(
     if (status === undefined) {
       return `${name} does not respond, so it may be down too`;
     }
-    return status.failedChecks.some(({ name }) => name === "not_draining")
+    return isDrained(status)
       ? `${name} is drained too, so stop only one node at a time`
       : [];
   });

@@ -10,11 +10,22 @@ import type {
 } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { formatFeatureLevel } from "../../shared/feature_level_text.ts";
 import { describeListeners } from "../../shared/kafka_notices.ts";
-import { describeDiscarded } from "../../shared/node_problems.ts";
+import { isVoter, type NodeSnapshot } from "../../shared/cluster_snapshot.ts";
+import {
+  countSpareVoters,
+  describeDiscarded,
+} from "../../shared/node_problems.ts";
 import { formatFaultTolerance } from "../../text/units.ts";
 
-/** Returns lines that describe a node, its logs and its Raft state. */
-export function formatNodeStatus(status: GetStatusResponse): string[] {
+/**
+ * Returns lines that describe a node, its logs and its Raft state. `nodes` are all nodes
+ * of the cluster, whose statuses limit the fault tolerance that a leader reports.
+ */
+export function formatNodeStatus(
+  status: GetStatusResponse,
+  nodes: readonly NodeSnapshot[],
+): string[] {
+  const spareCount = countSpareVoters(nodes.filter(isVoter));
   return [
     `node      ${status.nodeName}, proglog ${status.version}, up ${
       formatDuration(Number(status.uptimeMs))
@@ -28,7 +39,7 @@ export function formatNodeStatus(status: GetStatusResponse): string[] {
       formatSize(Number(status.diskFreeBytes))
     } free`,
     ...formatStorageLines(status),
-    ...status.logs.flatMap(formatLogLines),
+    ...status.logs.flatMap((log) => formatLogLines(log, spareCount)),
     ...status.logs.flatMap(({ passes }) => passes.map(formatPass)),
   ];
 }
@@ -52,7 +63,7 @@ function formatStorageLines({ storage }: GetStatusResponse): string[] {
   ];
 }
 
-function formatLogLines(log: LogStatus): string[] {
+function formatLogLines(log: LogStatus, spareCount: number): string[] {
   const count = log.nextOffset - log.lowestOffset;
   const range = count === 0n
     ? `empty, next offset ${log.nextOffset}`
@@ -76,7 +87,7 @@ function formatLogLines(log: LogStatus): string[] {
   }
   return log.raft === undefined
     ? lines
-    : [...lines, ...formatRaftLines(log.raft)];
+    : [...lines, ...formatRaftLines(log.raft, spareCount)];
 }
 
 function formatPass({ task, ageMs, hasCompleted }: TaskPass): string {
@@ -92,14 +103,16 @@ function formatDamage(damage: DamagedEntries): string {
   return `          damaged: entries ${firstIndex} to ${lastIndex} at position ${damage.position} of ${damage.file}: ${damage.reason}`;
 }
 
-function formatRaftLines(raft: RaftStatus): string[] {
+function formatRaftLines(raft: RaftStatus, spareCount: number): string[] {
   const leader = raft.leaderName === ""
     ? "no leader is known"
     : `${raft.leaderName} at ${raft.leaderAddress} leads`;
   const lines = [
     `raft      ${raft.role} in term ${raft.term}, ${leader}, committed ${raft.commitIndex}, applied ${raft.appliedIndex}`,
   ];
-  if (raft.isLeader) lines.push(`          ${formatTolerance(raft)}`);
+  if (raft.isLeader) {
+    lines.push(`          ${formatTolerance(raft, spareCount)}`);
+  }
   if (raft.isDoubtful) {
     lines.push(
       "          may have lost acknowledged records; until it has caught up, its vote counts only if all voters agree",
@@ -111,9 +124,14 @@ function formatRaftLines(raft: RaftStatus): string[] {
   ];
 }
 
-function formatTolerance({ faultToleranceLeft }: RaftStatus): string {
+function formatTolerance(
+  { faultToleranceLeft }: RaftStatus,
+  spareCount: number,
+): string {
   if (faultToleranceLeft < 0) return "no quorum: writes have stopped";
-  return `tolerates ${formatFaultTolerance(faultToleranceLeft)}`;
+  return `tolerates ${
+    formatFaultTolerance(Math.min(faultToleranceLeft, spareCount))
+  }`;
 }
 
 /**

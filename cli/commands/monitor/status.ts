@@ -26,6 +26,7 @@ import {
   countToleratedFailures,
   findReachableNode,
   formatVersions,
+  isVoter,
   type NodeSnapshot,
   queryLeader,
   takeClusterSnapshot,
@@ -55,7 +56,7 @@ import { judgeQueues } from "./queue_health.ts";
 import { formatTable } from "../../text/table.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import {
-  countSpareLeaders,
+  countSpareVoters,
   findFullFollowers,
   hasFullDisk,
 } from "../../shared/node_problems.ts";
@@ -228,7 +229,9 @@ function formatNodeDetails(
   const matchingNode = findReachableNode(snapshot, node);
   return json
     ? [{ text: toSafeJson(toPlainJson(matchingNode.status)) }]
-    : formatNodeStatus(matchingNode.status).map((text) => ({ text }));
+    : formatNodeStatus(matchingNode.status, snapshot.nodes).map((text) => ({
+      text,
+    }));
 }
 
 interface ClusterView {
@@ -419,9 +422,7 @@ export function formatVerdict(
 /** Formats the lines that name the leader and count the voters. */
 export function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
   const { clusterId, log, leader, unreachableLeader, nodes } = snapshot;
-  const voters = nodes.filter(({ role }) =>
-    role === "voter" || role === "leader"
-  );
+  const voters = nodes.filter(isVoter);
   const reachable = voters.filter(({ status }) => status !== undefined).length;
   const term = log?.raft?.term ?? 0n;
   const faultToleranceLeft = countToleratedFailures(snapshot);
@@ -464,7 +465,7 @@ export function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
     {
       text: `${voterSummary}, tolerates ${
         formatFaultTolerance(
-          Math.min(faultToleranceLeft, countSpareLeaders(voters)),
+          Math.min(faultToleranceLeft, countSpareVoters(voters)),
         )
       }`,
       color: upCount === voters.length ? "green" : "yellow",

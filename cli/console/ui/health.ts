@@ -4,7 +4,7 @@ import { findSettingDifferences } from "../../shared/setting_differences.ts";
 import {
   checkNodeStatus,
   checkNodeStorage,
-  countSpareLeaders,
+  countSpareVoters,
 } from "../../shared/node_problems.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 import type { LogStatus, NodeStatus } from "./messages.ts";
@@ -19,6 +19,8 @@ interface NodeState {
   readonly server: { readonly id: string };
   /** The node's own status, or undefined if it did not respond. */
   readonly status: NodeStatus | undefined;
+  /** The leader's view of the node. */
+  readonly replica?: { readonly role: string } | undefined;
   /**
    * Whether both the console and the leader have lost contact with the node.
    */
@@ -81,7 +83,9 @@ export function summarizeHealth(
   }
   const toleratedFailures = Math.min(
     logs[0]?.raft?.faultToleranceLeft ?? 0,
-    countSpareLeaders(nodes),
+    countSpareVoters(
+      nodes.filter(({ replica }) => replica?.role !== "learner"),
+    ),
   );
   const tolerance = formatTolerance(toleratedFailures);
   const loss = logs[0]?.raft?.possibleLoss;
@@ -110,7 +114,7 @@ export function summarizeHealth(
     nodes.filter(({ status }) => status === undefined),
   );
   if (pendingNames !== "") {
-    return { kind: "", text: `Waiting for ${pendingNames}; ${tolerance}` };
+    return { kind: "", text: `Waiting for ${pendingNames}` };
   }
   const upText = nodes.length === 1
     ? "The node is up"

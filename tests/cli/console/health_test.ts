@@ -55,7 +55,7 @@ function healthText(
 Deno.test("summarizeHealth() reports a node as unreachable only if the leader cannot reach it either", () => {
   assert.equal(
     healthText({ b: "starting", c: "starting" }),
-    "Waiting for b, c; tolerates 1 more failure",
+    "Waiting for b, c",
   );
   assert.equal(
     healthText({ b: "starting", c: "silent" }),

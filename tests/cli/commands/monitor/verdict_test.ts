@@ -10,7 +10,6 @@ import {
 } from "../../../../cli/commands/cluster/successors.ts";
 import { findProblems } from "../../../../cli/commands/monitor/cluster_findings.ts";
 import {
-  countSpareLeaders,
   findFullFollowers,
   hasFullDisk,
 } from "../../../../cli/shared/node_problems.ts";
@@ -19,6 +18,7 @@ import {
   formatHeadlines,
   formatVerdict,
 } from "../../../../cli/commands/monitor/status.ts";
+import { formatNodeStatus } from "../../../../cli/commands/monitor/node_status.ts";
 import { findReachableNode } from "../../../../cli/shared/cluster_snapshot.ts";
 import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
 import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
@@ -137,19 +137,44 @@ Deno.test("findProblems() reports the lack of a leader once", () => {
   assert.equal(findProblems(cluster, NOW_MS).length, 2);
 });
 
-Deno.test("countSpareLeaders() does not count on a voter with a full disk", () => {
-  const [ok, full] = [[], [{ name: "disk_writable", problem: "" }]].map((
-    failedChecks,
-  ) => ({
-    status: { failedChecks },
-  }));
-  const clusters = [[ok, ok, ok], [ok, ok, full], [ok, full, full], [
-    full,
-    full,
-    full,
-  ]];
-  assert.deepEqual(clusters.map(countSpareLeaders), [Infinity, 1, 0, 0]);
-});
+const FULL = { failedChecks: [{ name: "disk_writable", problem: "" }] };
+const DRAINED = { failedChecks: [{ name: "not_draining", problem: "" }] };
+
+/** Returns a cluster whose leader counts all three voters. An undefined node is silent. */
+function createCluster(...fields: (object | undefined)[]) {
+  const raft = { isLeader: true, faultToleranceLeft: 1 };
+  const { nodes } = judge({ ...fields[0], logs: [{ raft }] }, {
+    ...fields[1],
+  }, { ...fields[2] }).cluster;
+  nodes[0].role = "leader";
+  for (const [n, node] of nodes.entries()) {
+    if (fields[n] === undefined) node.status = undefined;
+  }
+  const { logs } = nodes[0].status;
+  return { nodes, leader: "a", logs, log: logs[0], failure: "" } as never;
+}
+
+const TOLERANCE_CASES: [string, (object | undefined)[], number][] = [
+  ["no problem", [{}, {}, {}], 1],
+  ["a full follower", [{}, FULL, {}], 0],
+  ["a drained follower", [{}, DRAINED, {}], 1],
+  ["two drained followers", [{}, DRAINED, DRAINED], 0],
+  ["a drained leader and a drained follower", [DRAINED, DRAINED, {}], 1],
+  ["a follower that has just crashed", [{}, undefined, {}], 0],
+];
+
+for (const [name, fields, expected] of TOLERANCE_CASES) {
+  Deno.test(`no view overstates the tolerated failures: ${name}`, () => {
+    const cluster = createCluster(...fields);
+    const text = [
+      formatHeadlines(cluster)[1].text,
+      ...formatNodeStatus(cluster.nodes[0].status, cluster.nodes),
+      summarizeHealth(cluster, NOW_MS).text,
+    ].join("\n");
+    const counts = text.match(/(?<=tolerates )\d+/g).map(Number);
+    assert.deepEqual(new Set(counts), new Set([expected]), text);
+  });
+}
 
 const FOLLOWER = {
   storage: { archive: { url: "file:///mnt/a" }, accessError: "read-only" },

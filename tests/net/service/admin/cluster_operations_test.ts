@@ -208,7 +208,7 @@ Deno.test("GetStatus reports the Raft group, which the CLI can format", async ()
     const status = await client.status();
     assert.equal(status.nodeId, "id-a");
     assert.equal(status.clusterId, "c1");
-    assert.deepEqual(formatNodeStatus(status).slice(-4), [
+    assert.deepEqual(formatNodeStatus(status, []).slice(-4), [
       "raft      leader in term 7, a at a:1 leads, committed 90, applied 89",
       "          tolerates 0 more failures",
       "          a  a:1  leader",

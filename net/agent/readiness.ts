@@ -24,7 +24,7 @@ import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import { describeExpiry } from "./certificate_expiries.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
-import { TAG_CERTIFICATE } from "./unfit_leader.ts";
+import { TAG_CERTIFICATE, TAG_DRAINED } from "./unfit_leader.ts";
 import type { AccessAge } from "../service/access/access_age.ts";
 
 /** Interval between runs of the checks. */
@@ -247,15 +247,16 @@ export class Readiness implements Part {
   }
 
   /**
-   * Advertises whether this node is stale or has an expired certificate, so that other
-   * nodes can compare themselves with it,
-   * and whether it stores access, which a new node must know.
+   * Advertises whether this node is stale, is drained or has an expired certificate, so
+   * that other nodes can compare themselves with it, and whether it stores access, which
+   * a new node must know.
    */
   #advertiseTags(): void {
     const isStale = this.#describeStaleness() !== undefined;
     const hasAccess = this.#options.accessAge?.()?.hasRules ?? false;
     const tags = {
       ...(isStale && { [TAG_STALE]: "1" }),
+      ...(this.#options.isDraining() && { [TAG_DRAINED]: "1" }),
       ...(hasAccess && { [TAG_ACCESS]: "1" }),
       ...(this.#describeExpiry() !== undefined &&
         { [TAG_CERTIFICATE]: "expired" }),

@@ -16,6 +16,8 @@ import type { Host } from "./host.ts";
 export const TAG_DISK = "disk";
 /** The gossip tag that a node sets while one of its certificates has expired. */
 export const TAG_CERTIFICATE = "cert";
+/** The gossip tag that a node sets while it is drained. */
+export const TAG_DRAINED = "drained";
 /**
  * How long to wait after a leadership transfer timed out. Each attempt blocks
  * writes, so it must not be repeated often.
@@ -96,10 +98,23 @@ export class UnfitLeaderTransfer {
 export function findExpiredCertificates(
   members: readonly MemberView[],
 ): ReadonlySet<string> {
-  const isExpired = ({ status, tags }: MemberView): boolean =>
-    status === "alive" && tags[TAG_CERTIFICATE] !== undefined;
+  return findLiveNodes(members, (tags) => tags[TAG_CERTIFICATE] !== undefined);
+}
+
+/** Returns the IDs of the live nodes that advertise a drain. */
+export function findDrainedNodes(
+  members: readonly MemberView[],
+): ReadonlySet<string> {
+  return findLiveNodes(members, (tags) => tags[TAG_DRAINED] !== undefined);
+}
+
+function findLiveNodes(
+  members: readonly MemberView[],
+  predicate: (tags: MemberView["tags"]) => boolean,
+): ReadonlySet<string> {
   return new Set(
-    members.filter(isExpired).map(({ tags }) => tags[TAG_NODE_ID] ?? ""),
+    members.filter(({ status, tags }) => status === "alive" && predicate(tags))
+      .map(({ tags }) => tags[TAG_NODE_ID] ?? ""),
   );
 }
 

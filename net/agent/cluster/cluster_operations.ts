@@ -33,7 +33,7 @@ import { sleep } from "../../../core/timing/time.ts";
 import type { RemovalRequest } from "../../service/node.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
 import type { Host } from "../host.ts";
-import { findExpiredCertificates } from "../unfit_leader.ts";
+import { findDrainedNodes, findExpiredCertificates } from "../unfit_leader.ts";
 
 const TRANSFER_TIMEOUT_MS = 5_000;
 const TRANSFER_POLL_MS = 20;
@@ -82,12 +82,15 @@ export async function transferLeader(
         !unhealthyFollowers.has(id) && !expiredIds.has(id)
       ),
       configuration,
+      findDrainedNodes(members),
     )
     : findMember(configuration, to).id;
   if (target === undefined) {
-    const exception = expiredIds.size === 0
-      ? ""
-      : ", except those with an expired certificate";
+    const reasons = [
+      expiredIds.size > 0 && "an expired certificate",
+      unhealthyFollowers.size > 0 && "a full disk or missing records",
+    ].filter(Boolean).join(", ");
+    const exception = reasons && `, except those with ${reasons}`;
     throw invalidArgumentError(
       `Cannot transfer leadership: no other voter responds${exception}`,
     );
@@ -115,17 +118,24 @@ export async function transferLeader(
   return await waitForLeader(replica, target, host);
 }
 
-/** Returns the most up-to-date voter among those that respond. */
+/**
+ * Returns the most up-to-date voter among those that respond. A drained voter does not
+ * take over, but it is the last choice, because its drain may have just ended.
+ */
 function findMostUpToDateVoter(
   followers: ReplicaStatus["followers"],
   configuration: ReplicaStatus["configuration"],
+  drainedIds: ReadonlySet<string>,
 ): string | undefined {
   const voters = voterIds(configuration);
   return followers
     .filter(({ id, isHeard, silentMs }) =>
       voters.includes(id) && isHeard && silentMs <= CONTACT_TIMEOUT_MS
     )
-    .toSorted((a, b) => b.matchIndex - a.matchIndex)[0]?.id;
+    .toSorted((a, b) =>
+      Number(drainedIds.has(a.id)) - Number(drainedIds.has(b.id)) ||
+      b.matchIndex - a.matchIndex
+    )[0]?.id;
 }
 
 /**

@@ -19,6 +19,7 @@ function newNode() {
     time,
     lines,
     isServing: false,
+    isDraining: false,
     tags: {},
     members: [] as MemberView[],
     hasQuorum: true,
@@ -58,7 +59,7 @@ function newNode() {
     certificateExpiryMs: () => node.expiryMs,
     certificateProblem: () => node.certificateProblem,
     onCertificateExpired: () => void node.expiredCount++,
-    isDraining: () => false,
+    isDraining: () => node.isDraining,
     members: () => node.members,
     advertise: (tags) => {
       node.tags = tags;
@@ -218,4 +219,15 @@ Deno.test("Readiness reports an unusable certificate, and gives up leadership on
     await node.time.run(2_000);
     assert.ok(node.expiredCount > 0);
   });
+});
+
+Deno.test("Readiness advertises a drain until it ends", async () => {
+  const node = newNode();
+  await node.readiness.start();
+  for (const isDraining of [true, false]) {
+    node.isDraining = isDraining;
+    node.readiness.update();
+    assert.equal("drained" in node.tags, isDraining);
+  }
+  await node.readiness.stop();
 });

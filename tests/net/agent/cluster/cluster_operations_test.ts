@@ -162,3 +162,62 @@ Deno.test("transferLeader() says that it still leads if the target does not take
     message: /to node log2: it did not take over in 5 s, and log1 still leads/,
   }));
 });
+
+/** Returns leader a of voters a, b and c. Follower b is the most up to date. */
+function createLeader(lessHealthyIds: string[] = []) {
+  const leadership = { leaderId: "a" };
+  return {
+    nodeId: "a",
+    leadership,
+    getLessHealthyFollowers: () =>
+      new Map(lessHealthyIds.map((id) => [id, {}])),
+    status: () => ({
+      id: "a",
+      role: "leader",
+      configuration: {
+        members: ["a", "b", "c"].map((id) => ({ id, name: id, role: "voter" })),
+      },
+      followers: [
+        { id: "b", isHeard: true, silentMs: 0, matchIndex: 9 },
+        { id: "c", isHeard: true, silentMs: 0, matchIndex: 8 },
+      ],
+    }),
+    transferLeadership: (to) => {
+      leadership.leaderId = to;
+      return Promise.resolve({ ok: true });
+    },
+  };
+}
+
+/** Returns the gossip members with these tags, by ID. */
+function createMembers(tagsById: Record<string, object>) {
+  return Object.entries(tagsById).map(([id, tags]) => ({
+    status: "alive",
+    tags: { [TAG_NODE_ID]: id, ...tags },
+  }));
+}
+
+const DRAINED = { drained: "1" };
+
+Deno.test("transferLeader() prefers a voter that is not drained", async () => {
+  const time = new VirtualTime();
+  const select = async (tagsById) =>
+    (await transferLeader(createLeader(), undefined, {
+      host: { clock: time, scheduler: time },
+      members: createMembers(tagsById),
+    })).id;
+  assert.equal(await select({ b: DRAINED }), "c");
+  // Gossip may not have reported the end of a drain yet.
+  assert.equal(await select({ b: DRAINED, c: DRAINED }), "b");
+});
+
+Deno.test("transferLeader() does not call voters with a full disk silent", async () => {
+  await assert.rejects(
+    transferLeader(createLeader(["b", "c"]), undefined, { members: [] }),
+    {
+      code: "invalid_argument",
+      message:
+        /no other voter responds, except those with a full disk or missing records$/,
+    },
+  );
+});

@@ -336,7 +336,7 @@ function formatCursorChanges(
 function formatVoters(set: VoterSet): string {
   const { voters, quorum, reachable, faultToleranceLeft } = set;
   const tolerance = faultToleranceLeft < 0
-    ? "no quorum"
+    ? reachable < quorum ? "no quorum" : "but writes fail"
     : `tolerates ${formatFaultTolerance(faultToleranceLeft)}`;
   return `${
     voters.join(", ")

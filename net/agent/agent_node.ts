@@ -48,7 +48,7 @@ import { describeExpiry } from "./certificate_expiries.ts";
 import type { Host } from "./host.ts";
 import type { NodeParts } from "./assemble_node.ts";
 import type { Plan } from "../../core/cluster/retention/plan.ts";
-import type { RemovalPlan } from "../../core/membership/removal.ts";
+import type { RemovalPlan, VoterPlan } from "../../core/membership/removal.ts";
 import { describeMissingQuorum } from "../../core/cluster/voter_set.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
 import {
@@ -63,6 +63,7 @@ import {
   explainBlockedElection,
   forceElection,
 } from "./cluster/forced_election.ts";
+import { discountUnfitVoters } from "./cluster/unfit_voters.ts";
 import type { Authenticator } from "../service/access/authenticator.ts";
 import { expireGroups } from "../service/kafka/consumer_groups/deletions.ts";
 
@@ -322,11 +323,12 @@ export class AgentNode implements Node, LeaderFinder {
     });
   }
 
-  removeNode(request: RemovalRequest): Promise<RemovalPlan> {
-    return removeNode(this.#replica, request, {
+  async removeNode(request: RemovalRequest): Promise<RemovalPlan> {
+    const plan = await removeNode(this.#replica, request, {
       host: this.#options.host,
       getLiveness: () => this.#liveness,
     });
+    return this.#discountUnfitVoters(plan, plan.member.id);
   }
 
   forceElection(request: { readonly dryRun: boolean }): Promise<Plan> {
@@ -341,7 +343,16 @@ export class AgentNode implements Node, LeaderFinder {
   }
 
   planStop(): Plan {
-    return planNodeStop(this.#replica, this.#liveness);
+    const plan = planNodeStop(this.#replica, this.#liveness);
+    return this.#discountUnfitVoters(plan, this.#replica.nodeId);
+  }
+
+  #discountUnfitVoters<T extends VoterPlan>(plan: T, goneId: string): T {
+    return discountUnfitVoters(plan, {
+      members: this.#options.gossip.members(),
+      leaderId: this.#replica.leadership.leaderId,
+      goneId,
+    });
   }
 
   stepDown(): Promise<void> {

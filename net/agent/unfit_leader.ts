@@ -108,7 +108,8 @@ export function findDrainedNodes(
   return findLiveNodes(members, (tags) => tags[TAG_DRAINED] !== undefined);
 }
 
-function findLiveNodes(
+/** Returns the IDs of the live nodes whose tags satisfy a predicate. */
+export function findLiveNodes(
   members: readonly MemberView[],
   predicate: (tags: MemberView["tags"]) => boolean,
 ): ReadonlySet<string> {

@@ -6,15 +6,13 @@ import {
   type GossipLiveness,
   TAG_NODE_ID,
 } from "../../../core/membership/node_view.ts";
-import {
-  type Plan,
-  throwIfRejected,
-} from "../../../core/cluster/retention/plan.ts";
+import { throwIfRejected } from "../../../core/cluster/retention/plan.ts";
 import {
   findRemovalTarget,
   planRemoval,
   planStop,
   type RemovalPlan,
+  type VoterPlan,
 } from "../../../core/membership/removal.ts";
 import type { ReplicaStatus } from "../../../core/cluster/replica_status.ts";
 import {
@@ -232,7 +230,7 @@ export async function waitUntil(
 export function planNodeStop(
   replica: Replica,
   { alive, leaving }: GossipLiveness,
-): Plan {
+): VoterPlan {
   const status = replica.status();
   const { configuration, role, id } = status;
   const isReachable = role === "leader"

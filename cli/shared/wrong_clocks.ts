@@ -49,6 +49,24 @@ export function findWrongClocks<Node extends ReportingNode>(
   return problems;
 }
 
+/**
+ * Returns the time against which to compare the times that nodes report. It is the local
+ * time `nowMs`, unless at least two nodes agree on another.
+ */
+export function getClusterTimeMs(
+  nodes: readonly ReportingNode[],
+  nowMs: number,
+): number {
+  const readings = nodes.flatMap((node) => readClock(node, nowMs) ?? [])
+    .filter(({ hasJumped }) => !hasJumped);
+  const reference = findReference(readings);
+  if (reference === undefined || Math.abs(reference.aheadMs) <= SKEW_MAX_MS) {
+    return nowMs;
+  }
+  const voteCount = readings.filter((it) => agree(it, reference)).length;
+  return voteCount > 1 ? nowMs + reference.aheadMs : nowMs;
+}
+
 /** Formats the difference between two clocks, such as "5 min ahead of". */
 export function formatSkew(aheadMs: number): string {
   const direction = aheadMs > 0 ? "ahead of" : "behind";

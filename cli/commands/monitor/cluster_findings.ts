@@ -12,7 +12,10 @@ import {
   checkNodeStatus,
   findFullFollowers,
 } from "../../shared/node_problems.ts";
-import { findWrongClocks } from "../../shared/wrong_clocks.ts";
+import {
+  findWrongClocks,
+  getClusterTimeMs,
+} from "../../shared/wrong_clocks.ts";
 import type {
   ClusterSnapshot,
   NodeSnapshot,
@@ -40,6 +43,7 @@ export function findProblems(
   nowMs: number,
 ): Finding[] {
   const wrongClocks = findWrongClocks(snapshot.nodes, nowMs);
+  const clusterTimeMs = getClusterTimeMs(snapshot.nodes, nowMs);
   const nodesInSync = snapshot.nodes.filter((node) => !wrongClocks.has(node));
   const waitsForSpace = ({ status }: NodeSnapshot): number =>
     Number(status !== undefined && findFullFollowers(status) !== undefined);
@@ -57,7 +61,7 @@ export function findProblems(
     ...checkPossibleLoss(snapshot),
     ...checkPin(snapshot),
     ...nodes.flatMap((node) =>
-      checkVersion(node, snapshot) ?? checkNode(node, snapshot, nowMs)
+      checkVersion(node, snapshot) ?? checkNode(node, snapshot, clusterTimeMs)
     ),
     ...checkStorage(snapshot, nowMs),
     ...findSettingDifferences(snapshot.nodes).map((difference): Finding => ({
@@ -65,7 +69,7 @@ export function findProblems(
       node: "",
       ...difference,
     })),
-    ...listCredentialExpiries(nodesInSync, nowMs)
+    ...listCredentialExpiries(nodesInSync, clusterTimeMs)
       .filter(({ isUrgent }) => isUrgent)
       .map(({ subject, problem, remedy }): Finding => ({
         severity: "care",

@@ -26,6 +26,7 @@ import { findPermissionNotice } from "./permission_notice.ts";
 import { explainDeletions } from "./change_explanations.ts";
 import { readTimeline } from "./timeline.ts";
 import { findProblems } from "./cluster_findings.ts";
+import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
 import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
 import {
   type ClusterSnapshot,
@@ -308,7 +309,7 @@ function checkListeners(
 
 /** Reports the expiring credentials that are not findings. They do not affect the exit code. */
 function checkCredentials({ nodes }: ClusterSnapshot): Diagnosis[] {
-  return listCredentialExpiries(nodes, Date.now())
+  return listCredentialExpiries(nodes, getClusterTimeMs(nodes, Date.now()))
     .filter(({ isUrgent }) => !isUrgent)
     .map(({ problem, remedy }) => ({
       observation: problem,

@@ -30,6 +30,7 @@ import { listAccessNotices } from "./access_notices.ts";
 import { listClockNotices } from "./clock_notices.ts";
 import { listCredentialNotices } from "../../shared/credential_expiry.ts";
 import { listKafkaNotices } from "../../shared/kafka_notices.ts";
+import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
 import {
   addClientOptions,
@@ -294,7 +295,10 @@ function formatHealth(
   const notices = snapshot === undefined ? [] : [
     ...listClockNotices(snapshot),
     ...listKafkaNotices(snapshot.nodes),
-    ...listCredentialNotices(snapshot.nodes, Date.now()),
+    ...listCredentialNotices(
+      snapshot.nodes,
+      getClusterTimeMs(snapshot.nodes, Date.now()),
+    ),
     ...access,
   ];
   if (json) {

@@ -66,6 +66,7 @@ import { type Line, printLines, wrapLine } from "../../terminal/lines.ts";
 import { findClusterStorage } from "./storage_findings.ts";
 import { watch } from "./watch.ts";
 import { formatTopicTable, type TopicRow } from "../topics/topic_output.ts";
+import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
 import { lacksTopics } from "../../shared/partitions.ts";
 
 /** Creates the `proglog status` command. */
@@ -255,7 +256,7 @@ interface ClusterView {
  */
 function formatOverview(view: ClusterView, rows: number): Line[] {
   const { snapshot, topics, queues, findings, notice } = view;
-  const nowMs = Date.now();
+  const nowMs = getClusterTimeMs(snapshot.nodes, Date.now());
   const width = outputWidth();
   const queueSection = formatQueueSection(queues, width);
   const rowsLeft = rows - snapshot.nodes.length - queueSection.length -

@@ -2,6 +2,7 @@
 import type { StorageStatus } from "../../../net/rpc/gen/proglog/v1/storage_pb.ts";
 import { checkNodeStorage } from "../../shared/node_problems.ts";
 import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
+import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
 import type { Finding } from "./finding.ts";
 import { toFindings } from "./node_findings.ts";
 
@@ -21,8 +22,9 @@ export function checkStorage(
   { nodes }: ClusterSnapshot,
   nowMs: number,
 ): Finding[] {
+  const timeMs = getClusterTimeMs(nodes, nowMs);
   return nodes.flatMap(({ name, status }) => {
     if (status === undefined) return [];
-    return toFindings(name, status, checkNodeStorage(status, nodes, nowMs));
+    return toFindings(name, status, checkNodeStorage(status, nodes, timeMs));
   });
 }

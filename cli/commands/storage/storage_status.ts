@@ -26,6 +26,10 @@ import {
   takeClusterSnapshot,
 } from "../../shared/cluster_snapshot.ts";
 import {
+  findWrongClocks,
+  getClusterTimeMs,
+} from "../../shared/wrong_clocks.ts";
+import {
   checkStorage,
   findClusterStorage,
 } from "../monitor/storage_findings.ts";
@@ -67,7 +71,6 @@ async function showStatus(options: ClientOptions): Promise<void> {
   const snapshot = await takeClusterSnapshot(options);
   const storage = requireClusterStorage(snapshot);
   const nowMs = Date.now();
-  const findings = checkStorage(snapshot, nowMs);
   if (options.json) {
     return printJson(toPlainJson({
       archive: storage.archive ?? null,
@@ -78,12 +81,29 @@ async function showStatus(options: ClientOptions): Promise<void> {
         role,
         storage: status?.storage ?? null,
       })),
-      findings,
+      findings: checkStorage(snapshot, nowMs),
     }));
   }
-  const lines = [
+  for (const line of formatStatus(snapshot, nowMs)) printEscaped(line);
+}
+
+/** Returns the lines of the text output. `nowMs` is the local time. */
+export function formatStatus(
+  snapshot: ClusterSnapshot,
+  nowMs: number,
+): string[] {
+  const storage = requireClusterStorage(snapshot);
+  const findings = checkStorage(snapshot, nowMs);
+  const clockNotices = [
+    ...Array.from(
+      findWrongClocks(snapshot.nodes, nowMs),
+      ([{ name }, problem]) => `${name}: ${problem}`,
+    ),
+    ...listClockNotices(snapshot),
+  ];
+  return [
     ...formatSummary(storage, snapshot, nowMs),
-    ...listClockNotices(snapshot).map((notice) => `clock     ${notice}`),
+    ...clockNotices.map((notice) => `clock     ${notice}`),
     "",
     ...formatTable([
       ["NODE", "SEGMENTS", "TO PACK", "LOCAL PACKS", "FREE", "STATE"],
@@ -94,16 +114,20 @@ async function showStatus(options: ClientOptions): Promise<void> {
       `${node === "" ? "" : `${node}: `}${problem}. ${remedy}`
     ),
   ];
-  for (const line of lines) printEscaped(line);
 }
 
 function formatSummary(
   storage: StorageStatus,
-  { leader }: ClusterSnapshot,
+  { leader, nodes }: ClusterSnapshot,
   nowMs: number,
 ): string[] {
+  const isClockWrong = [...findWrongClocks(nodes, nowMs).keys()]
+    .some(({ status }) => status?.storage === storage);
+  const deadline = isClockWrong
+    ? "deleted records remain; the deadline is unknown while a clock is wrong"
+    : formatDeadline(storage, getClusterTimeMs(nodes, nowMs));
   // A node without a leader may have missed deletions.
-  const erasure = formatErasure(storage, nowMs) ||
+  const erasure = formatErasure(storage, deadline) ||
     (leader === undefined
       ? "unknown without a leader"
       : "no deleted records remain");
@@ -178,11 +202,11 @@ export function formatPacks(storage: StorageStatus): string {
   ].join(", ");
 }
 
-function formatErasure(storage: StorageStatus, nowMs: number): string {
+function formatErasure(storage: StorageStatus, deadline: string): string {
   const { erasureDeadlineMs, isErasedLocally, unerasedNodes, laggedLogCount } =
     storage;
   return [
-    erasureDeadlineMs > 0n && formatDeadline(storage, nowMs),
+    erasureDeadlineMs > 0n && deadline,
     isErasedLocally && unerasedNodes.length > 0 &&
     `not confirmed by ${unerasedNodes.join(", ")}`,
     laggedLogCount > 0 && formatLaggedLogs(laggedLogCount),
@@ -231,17 +255,21 @@ function formatNode({ name, role, status }: NodeSnapshot): string[] {
     const state = status ? `version ${status.version}` : "unreachable";
     return [name, "-", "-", "-", "-", state];
   }
+  const isBehind = role === "joining" ||
+    status.failedChecks.some(({ name }) => name === "caught_up");
+  const idleState = isBehind ? "not caught up" : "up to date";
   return [
     name,
     formatBytes(storage.segmentBytes),
     formatBytes(storage.backlogBytes),
     formatBytes(storage.localPackBytes),
     formatBytes(status.diskFreeBytes),
-    `${role}, ${formatActivity(storage)}`,
+    `${role}, ${formatActivity(storage) ?? idleState}`,
   ];
 }
 
-function formatActivity(storage: StorageStatus): string {
+/** Describes a node's work on its packs. Returns undefined if it has none. */
+function formatActivity(storage: StorageStatus): string | undefined {
   if (storage.error !== "") return "blocked";
   if (storage.throttleBytesPerSecond > 0n) {
     return `throttling appends to ${
@@ -253,7 +281,7 @@ function formatActivity(storage: StorageStatus): string {
   if (storage.blockingTransaction) {
     return `waiting for the transaction "${storage.blockingTransaction}"`;
   }
-  return storage.isCurrent ? "up to date" : "fetching the new manifest";
+  return storage.isCurrent ? undefined : "fetching the new manifest";
 }
 
 function formatBytes(bytes: bigint): string {

@@ -6,7 +6,10 @@ import {
   checkNodeStorage,
   countSpareVoters,
 } from "../../shared/node_problems.ts";
-import { findWrongClocks } from "../../shared/wrong_clocks.ts";
+import {
+  findWrongClocks,
+  getClusterTimeMs,
+} from "../../shared/wrong_clocks.ts";
 import type { LogStatus, NodeStatus } from "./messages.ts";
 import { formatTolerance, pluralize } from "./format.ts";
 import {
@@ -132,19 +135,20 @@ function summarizeProblems(
   nowMs: number,
 ): string | undefined {
   const wrongClocks = findWrongClocks(nodes, nowMs);
+  const timeMs = getClusterTimeMs(nodes, nowMs);
   const nodesInSync = nodes.filter((node) => !wrongClocks.has(node));
   // A wrong clock comes first, because it causes other problems.
   const [first, ...others] = [
     ...Array.from(wrongClocks, ([{ server }, text]) => `${server.id}: ${text}`),
     ...nodes.flatMap(({ server, status }) =>
       status === undefined ? [] : [
-        ...checkNodeStatus(status, nowMs),
-        ...checkNodeStorage(status, nodes, nowMs),
+        ...checkNodeStatus(status, timeMs),
+        ...checkNodeStorage(status, nodes, timeMs),
       ].map(({ summary }) => `${server.id}: ${summary}`)
     ),
     ...[
       ...findSettingDifferences(nodes),
-      ...listCredentialExpiries(nodesInSync, nowMs).filter(({ isUrgent }) =>
+      ...listCredentialExpiries(nodesInSync, timeMs).filter(({ isUrgent }) =>
         isUrgent
       ),
     ].map(({ problem }) => problem),

@@ -6,7 +6,10 @@ import { capitalize } from "../../../core/text/vocabulary.ts";
 import { listCredentialNotices } from "../../shared/credential_expiry.ts";
 import { listKafkaNotices } from "../../shared/kafka_notices.ts";
 import { STUCK_QUEUE_REMEDY } from "../../shared/stuck_queues.ts";
-import { findWrongClocks } from "../../shared/wrong_clocks.ts";
+import {
+  findWrongClocks,
+  getClusterTimeMs,
+} from "../../shared/wrong_clocks.ts";
 import type { Cluster } from "./cluster_state.ts";
 import type { Queue } from "./messages.ts";
 import type { PollState } from "./polling.ts";
@@ -120,7 +123,7 @@ function renderFinding({ severity, problems, remedy }: MergedFinding) {
 function renderNotices({ nodes }: Cluster) {
   const lines = [
     ...listKafkaNotices(nodes),
-    ...listCredentialNotices(nodes, Date.now()),
+    ...listCredentialNotices(nodes, getClusterTimeMs(nodes, Date.now())),
   ]
     .map((notice) => html`<p>${renderInlineCode(notice)}</p>`);
   return lines.length > 0 && html`<div class="notice info">${lines}</div>`;

@@ -326,3 +326,20 @@ Deno.test("a reinstalled node is not taken for its predecessor of the same name"
     );
   });
 });
+
+Deno.test("findProblems() and summarizeHealth() judge deadlines by the nodes' time if the local clock is wrong", () => {
+  const aheadMs = -45 * DAY_MS;
+  const createNode = (daysLeft: number) => ({
+    nowMs: BigInt(NOW_MS + aheadMs),
+    tls: true,
+    certificateEndsMs: BigInt(NOW_MS + aheadMs + daysLeft * DAY_MS),
+    storage: { erasureDeadlineMs: BigInt(NOW_MS + aheadMs + DAY_MS) },
+  });
+  const { findings, header } = judge(createNode(60), createNode(10));
+  assert.deepEqual(findings.map(({ problem }) => problem), [
+    "has a certificate that expires in 10 days",
+  ]);
+  assert.equal(header.text, "b: has a certificate that expires in 10 days");
+  // One node does not outvote the local clock.
+  assert.match(judge(createNode(60)).findings[0].problem, /in 15 days$/);
+});

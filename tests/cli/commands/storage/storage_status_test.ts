@@ -1,5 +1,9 @@
 /** Tests that `proglog backup status` says what it cannot know. */
 import assert from "node:assert/strict";
+import { formatStatus } from "../../../../cli/commands/storage/storage_status.ts";
+import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
+import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { create } from "../../../../net/rpc/protobuf.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 import { proglog } from "../../support/proglog.ts";
 
@@ -24,4 +28,54 @@ Deno.test("backup status does not confirm an erasure without a leader", async ()
   } finally {
     Deno.removeSync(directory, { recursive: true });
   }
+});
+
+/** Returns the output for nodes a, b and c, of which a leads. Each erases within 5 h. */
+function format(
+  ...nodes: { aheadMs?: number; role?: string; failedChecks?: object[] }[]
+): string {
+  const nowMs = Date.now();
+  const snapshot = {
+    leader: "a",
+    nodes: nodes.map(({ aheadMs = 0, role = "voter", failedChecks }, n) => ({
+      name: "abc"[n],
+      role: n === 0 ? "leader" : role,
+      status: create(GetStatusResponseSchema, {
+        nodeName: "abc"[n],
+        nowMs: BigInt(nowMs + aheadMs),
+        failedChecks,
+        storage: {
+          isCurrent: true,
+          erasureDeadlineMs: BigInt(nowMs + aheadMs + 5 * HOUR_MS),
+        },
+      }),
+    })),
+  };
+  return formatStatus(snapshot as never, nowMs).join("\n");
+}
+
+Deno.test("formatStatus() does not depend on a wrong local clock", () => {
+  for (const aheadMs of [45 * DAY_MS, -45 * DAY_MS]) {
+    const text = format({ aheadMs }, { aheadMs }, { aheadMs });
+    assert.match(text, /^erasure .* within 5 h$/m);
+    assert.doesNotMatch(text, /after the deadline/);
+  }
+});
+
+Deno.test("formatStatus() names a leader's wrong clock, and no deadline that depends on it", () => {
+  const text = format({ aheadMs: 45 * DAY_MS }, {}, {});
+  assert.match(text, /^clock +a: its clock is 45 d ahead/m);
+  assert.match(
+    text,
+    /^erasure +deleted records remain; the deadline is unknown/m,
+  );
+});
+
+Deno.test("formatStatus() does not call a joining or stale node up to date", () => {
+  const failedChecks = [{ name: "caught_up" }];
+  const text = format({}, { role: "joining" }, { failedChecks });
+  assert.match(
+    text,
+    /leader, up to date\n.*joining, not caught up\n.*voter, not caught up$/,
+  );
 });

@@ -8,17 +8,17 @@ const DIAGNOSES: readonly [command: string, code: number, output: RegExp][] = [
   [
     "status",
     0,
-    /^down: .*proglog doctor.*\n.*\nNO LEADER, 1 of 3 voters reachable/,
+    /^down: .*proglog doctor.*\n.*\nNO LEADER FOUND, 1 of 3 voters reachable/,
   ],
   ["health", 1, /^down: 1 of 3 voters reachable, 2 needed/],
   ["top --interval 10ms", 0, /NO LEADER/],
   ["usage", 0, /^MEMORY OF/m],
-  ["explain", 0, /no leader: 1 of 3 voters/],
+  ["explain", 0, /no leader found: 1 of 3 voters/],
   ["storage status", 0, /^archive +none/m],
   ["feature-level", 0, /level \d+/],
   ["members", 0, /alive/],
   ["servers", 0, /127\.0\.0\.1:/],
-  ["doctor", 3, /^!! +the cluster: no leader: 1 of 3 voters/],
+  ["doctor", 3, /^!! +the cluster: no leader found: 1 of 3 voters/],
 ];
 
 Deno.test("the commands that diagnose work as soon as the majority is lost, and with expired access rules", () =>
@@ -79,9 +79,12 @@ Deno.test("status and doctor use another node if the first has lost its data in 
       const status = await run("status");
       assert.match(
         status.stdout,
-        /NO LEADER, 1 of 3 voters reachable/,
+        /NO LEADER FOUND, 1 of 3 voters reachable/,
         status.stdout + status.stderr,
       );
-      assert.match((await run("doctor")).stdout, /no leader: 1 of 3 voters/);
+      assert.match(
+        (await run("doctor")).stdout,
+        /no leader found: 1 of 3 voters/,
+      );
     }
   }));

@@ -11,6 +11,7 @@ import { formatDuration } from "../../../core/text/units.ts";
 import {
   checkNodeStatus,
   findFullFollowers,
+  hasFullDisk,
 } from "../../shared/node_problems.ts";
 import {
   findWrongClocks,
@@ -102,6 +103,16 @@ export function formatQuorum({ nodes }: ClusterSnapshot): string {
   return `${reachableCount} of ${voters.length} voters reachable, ${quorumSize} needed${unreachableNote}`;
 }
 
+/** Describes why the leader rejects writes for lack of space, if it does. */
+export function describeFailingWrites(
+  { nodes }: ClusterSnapshot,
+): string | undefined {
+  const { name, status } = nodes.find(({ role }) => role === "leader") ?? {};
+  const names = status &&
+    (hasFullDisk(status) ? name : findFullFollowers(status));
+  return names && `writes fail, because the disk is full on ${names}`;
+}
+
 function hasLeader({ leader, unreachableLeader }: ClusterSnapshot): boolean {
   return (leader ?? unreachableLeader) !== undefined;
 }
@@ -124,7 +135,7 @@ function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
   return [{
     severity: "down",
     node: "",
-    problem: `no leader: ${formatQuorum(snapshot)}`,
+    problem: `no leader found: ${formatQuorum(snapshot)}`,
     remedy: areAllRunning
       ? "All nodes are running. Replace the certificates listed below"
       : "Start the unreachable nodes, and fix the problems listed below. If they are running, this machine may be cut off from them: run the command elsewhere. If a majority is lost for good, see `proglog repair recover --help`",

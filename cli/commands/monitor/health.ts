@@ -1,6 +1,6 @@
 /**
  * `proglog status --check`: checks the health of the cluster. Exits with 0 if it is
- * healthy, 1 if writes fail or no agent responds, and 3 if it works but needs
+ * healthy, 1 if it finds no leader or no agent responds, and 3 if something needs
  * attention. With --live it checks only that one agent is running, which suits
  * container health checks.
  */
@@ -16,6 +16,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { timeoutSignal } from "../../../net/os/clock.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import {
+  describeFailingWrites,
   type Finding,
   findProblems,
   formatQuorum,
@@ -266,17 +267,24 @@ function toDownHealth({ message: summary }: Error): Health {
   return { status: "down", summary, findings: [], snapshot: undefined };
 }
 
-function evaluateHealth(
+/** Returns the health of a cluster, given its snapshot and its stuck queues. */
+export function evaluateHealth(
   snapshot: ClusterSnapshot,
   stuckQueues: readonly Finding[],
 ): Health {
   const findings = [...findProblems(snapshot, Date.now()), ...stuckQueues];
   const isDown = findings.some(({ severity }) => severity === "down");
   const leader = snapshot.leader ?? snapshot.unreachableLeader;
-  const leadership = leader === undefined ? "no leader" : `${leader} leads`;
+  const leadership = leader === undefined
+    ? "no leader found"
+    : `${leader} leads`;
   return {
     status: isDown ? "down" : findings.length > 0 ? "care" : "healthy",
-    summary: `${formatQuorum(snapshot)}; ${leadership}`,
+    summary: [
+      formatQuorum(snapshot),
+      leadership,
+      describeFailingWrites(snapshot),
+    ].filter(Boolean).join("; "),
     findings,
     snapshot,
   };

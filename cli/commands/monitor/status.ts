@@ -2,7 +2,6 @@
  * `proglog status`: shows an overview of the cluster, or the details of one
  * node.
  */
-import { getChainExpiryMs } from "../../shared/node_problems.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import {
@@ -13,7 +12,11 @@ import {
 import { isProglogError } from "../../../core/errors.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { getEnv } from "../../../net/os/process.ts";
-import { type Finding, findProblems } from "./cluster_findings.ts";
+import {
+  describeFailingWrites,
+  type Finding,
+  findProblems,
+} from "./cluster_findings.ts";
 import { checkDataFormat } from "../../options/data_directory.ts";
 import {
   featureLevelToJson,
@@ -57,8 +60,7 @@ import { formatTable } from "../../text/table.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import {
   countSpareVoters,
-  findFullFollowers,
-  hasFullDisk,
+  getChainExpiryMs,
 } from "../../shared/node_problems.ts";
 import { hasWaitingClients } from "../../shared/kafka_notices.ts";
 import { formatFaultTolerance } from "../../text/units.ts";
@@ -375,8 +377,9 @@ const QUEUES_MAX = 5;
  * affects the cluster's health only if it is stuck, which is one of the findings.
  */
 export function formatVerdict(
-  { snapshot: { leader, nodes }, findings, queues, notice }: ClusterView,
+  { snapshot, findings, queues, notice }: ClusterView,
 ): Line {
+  const { leader, nodes } = snapshot;
   const advice = "run `proglog doctor`";
   if (findings.some(({ severity }) => severity === "down")) {
     // Nodes that this client cannot reach may have elected a leader.
@@ -387,13 +390,9 @@ export function formatVerdict(
       : "the cluster accepts no writes";
     return { text: `down: ${problem}; ${advice}`, color: "red" };
   }
-  const leaderStatus = nodes.find(({ role }) => role === "leader")?.status;
-  const fullNodes = leaderStatus &&
-    (hasFullDisk(leaderStatus) ? leader : findFullFollowers(leaderStatus));
-  if (fullNodes !== undefined) {
-    const text =
-      `needs attention: writes fail, because the disk is full on ${fullNodes}; ${advice}`;
-    return { text, color: "red" };
+  const failure = describeFailingWrites(snapshot);
+  if (failure !== undefined) {
+    return { text: `needs attention: ${failure}; ${advice}`, color: "red" };
   }
   if (findings.length > 0) {
     const problems = formatCount(findings.length, "problem");
@@ -446,7 +445,7 @@ export function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
   if (leader === undefined) {
     return [
       { text: `${cluster}, term ${term}` },
-      { text: `NO LEADER, ${reachability.text}`, color: "red" },
+      { text: `NO LEADER FOUND, ${reachability.text}`, color: "red" },
     ];
   }
   const leadershipDuration = formatDuration(Number(log?.ledForMs ?? 0));

@@ -89,7 +89,7 @@ function formatHeadline(
   const leadership = unreachableLeader !== undefined
     ? `${unreachableLeader} leads, but its certificate is rejected`
     : leader === undefined
-    ? "NO LEADER"
+    ? "NO LEADER FOUND"
     : `${leader} leads for ${leadershipDuration}`;
   const time = `${new Date(nowMs).toTimeString().slice(0, 8)} `;
   const parts = [

@@ -75,7 +75,7 @@ export function summarizeHealth(
     const suffix = unreachableNames === ""
       ? ""
       : `; unreachable: ${unreachableNames}`;
-    return { kind: "bad", text: `No leader: writes are blocked${suffix}` };
+    return { kind: "bad", text: `No leader found${suffix}` };
   }
   const unhealthyLog = logs.find((log) => log.appendBlocked || log.atRisk);
   if (unhealthyLog !== undefined) {

@@ -1,6 +1,7 @@
 /** Tests that wrong clocks and access to the archive change the verdict. */
 import assert from "node:assert/strict";
 import {
+  evaluateHealth,
   isReady,
   isTestingArchive,
 } from "../../../../cli/commands/monitor/health.ts";
@@ -300,7 +301,13 @@ Deno.test("status does not speak for the voters on the other side of a partition
   );
   assert.equal(
     formatHeadlines(snapshot)[1].text,
-    "NO LEADER, 1 of 3 voters reachable",
+    "NO LEADER FOUND, 1 of 3 voters reachable",
+  );
+  assert.match(findings[0].problem, /^no leader found: 1 of 3/);
+  assert.match(evaluateHealth(snapshot, []).summary, /; no leader found$/);
+  assert.match(
+    summarizeHealth({ nodes, failure: "" } as never, NOW_MS).text,
+    /^No leader found/,
   );
 });
 
@@ -342,4 +349,14 @@ Deno.test("findProblems() and summarizeHealth() judge deadlines by the nodes' ti
   assert.equal(header.text, "b: has a certificate that expires in 10 days");
   // One node does not outvote the local clock.
   assert.match(judge(createNode(60)).findings[0].problem, /in 15 days$/);
+});
+
+Deno.test("evaluateHealth() says that writes fail if the leader rejects them", () => {
+  const summarize = (...fields: object[]) =>
+    evaluateHealth(createCluster(...fields), []).summary;
+  assert.match(summarize({}, FULL, {}), /; a leads$/);
+  assert.match(
+    summarize(FULL, FULL, FULL),
+    /; a leads; writes fail, because the disk is full on a$/,
+  );
 });

@@ -50,11 +50,13 @@ function explainMissingLeader(events: readonly TimelineEvent[]): Explanation[] {
     message === LOG_MESSAGES.campaigning
   );
   if (campaign === undefined) return [];
-  const departures = findDepartures(laterEvents, campaign.timeMs);
+  // In a partition each side reports the other as failed, so use one node's view.
+  const reports = laterEvents.filter(({ node }) => node === campaign.node);
+  const departures = findDepartures(reports, campaign.timeMs);
   return [{
     timeMs: campaign.timeMs,
     incident:
-      `${campaign.node} stood for election, and no node has reported a leader since`,
+      `${campaign.node} stood for election, and has not reported a leader since`,
     cause: departures.length === 0
       ? "no log line shows one; `proglog status` shows which nodes are missing"
       : describeDepartures(departures),

@@ -8,6 +8,9 @@ import {
 } from "../../shared/cluster_snapshot.ts";
 import type { ClientOptions } from "../../options/options.ts";
 
+/** The allowance for slow responses in the start time of a process. */
+const LIFETIME_MARGIN_MS = 60_000;
+
 /** A log event of one node, with its time converted to the local clock. */
 export interface TimelineEvent {
   readonly timeMs: number;
@@ -36,7 +39,8 @@ export async function readTimeline(
   const eventsPerNode = await Promise.all(snapshot.nodes.map(async (node) => {
     const { name, status } = node;
     if (status === undefined) return [];
-    startedMs.set(name, Date.now() - Number(status.uptimeMs));
+    const nodeStartedMs = Date.now() - Number(status.uptimeMs);
+    startedMs.set(name, nodeStartedMs);
     const sentMs = Date.now();
     const response = await queryNode(
       options,
@@ -44,15 +48,15 @@ export async function readTimeline(
       (client) => client.events(),
     );
     if (response === undefined) return [];
-    const clockSkewMs = Number(response.nowMs) - (sentMs + Date.now()) / 2;
-    return orderTimes(
+    const skewMs = Number(response.nowMs) - (sentMs + Date.now()) / 2;
+    return toLocalTimes(
       response.events.map((event) => ({
-        timeMs: Number(event.timeMs) - clockSkewMs,
+        timeMs: Number(event.timeMs),
         node: name,
         message: event.message,
         fields: replaceIdsWithNames(JSON.parse(event.fields), names),
       })),
-      Date.now(),
+      { skewMs, startedMs: nodeStartedMs, nowMs: Date.now() },
     );
   }));
   const events = eventsPerNode.flat().sort((a, b) => a.timeMs - b.timeMs);
@@ -60,6 +64,41 @@ export async function readTimeline(
     certificateError !== undefined
   ).map(({ name }) => name);
   return { events, startedMs, rejectedNodes };
+}
+
+/** The clock and the lifetime of a node's process, in terms of the local clock. */
+interface NodeClock {
+  /** How far the node's clock is ahead now. */
+  readonly skewMs: number;
+  readonly startedMs: number;
+  readonly nowMs: number;
+}
+
+/**
+ * Converts the times of a node's events to local time. The current skew is wrong for the
+ * events before a change of the clock, which it would move out of the process's lifetime.
+ */
+export function toLocalTimes(
+  events: readonly TimelineEvent[],
+  { skewMs, startedMs, nowMs }: NodeClock,
+): TimelineEvent[] {
+  const isPossible = (timeMs: number): boolean =>
+    timeMs >= startedMs - LIFETIME_MARGIN_MS &&
+    timeMs <= nowMs + LIFETIME_MARGIN_MS;
+  let previousMs = -Infinity;
+  const converted = events.map((event, n) => {
+    let timeMs = [event.timeMs - skewMs, event.timeMs].find(isPossible) ??
+      event.timeMs - skewMs;
+    if (timeMs < startedMs - LIFETIME_MARGIN_MS && isPossible(previousMs)) {
+      // The clock was behind. The node logs its correction as a jump ahead.
+      const jump = events.slice(n).find(({ fields }) => "jump_ms" in fields);
+      const correctedMs = timeMs + Number(jump?.fields["jump_ms"]);
+      timeMs = isPossible(correctedMs) ? correctedMs : previousMs;
+    }
+    previousMs = timeMs;
+    return { ...event, timeMs };
+  });
+  return orderTimes(converted, nowMs);
 }
 
 /**

@@ -442,9 +442,14 @@ Deno.test("explain() reports an election that has no winner yet", () => {
     ]),
     [[
       99_000,
-      "b stood for election, and no node has reported a leader since",
+      "b stood for election, and has not reported a leader since",
       "a and c stopped responding",
     ]],
+  );
+  const otherSide = [105, "a", "member failed", { member: "b" }];
+  assert.equal(
+    explainLines([...outage, otherSide])[0].cause,
+    "a and c stopped responding",
   );
   const recovery = [110, "b", "leader changed", { leader: "a", term: 1 }];
   assert.deepEqual(

@@ -515,20 +515,24 @@ function* checkBackup(storage: StorageStatus): Iterable<NodeProblem> {
   const { backup } = storage;
   if (backup === undefined) return;
   const lagMs = Number(backup.lagMs);
-  const lagNote = `the backup is ${formatDuration(lagMs)} behind`;
+  const lag = formatDuration(lagMs);
   if (backup.error !== "") {
+    // A leader counts the lag from its election at the earliest.
+    const lagNote = lagMs > 0 && Number(backup.restorableToMs) > 0
+      ? `, and the backup is at least ${lag} behind`
+      : "";
     yield {
       kind: "archive",
       summary: backup.problem === "archive_held"
         ? "keeps expired objects in the archive"
-        : `cannot use the archive${lagMs > 0 ? `, and ${lagNote}` : ""}`,
+        : `cannot use the archive${lagNote}`,
       detail: backup.error,
     };
   } else if (isBackupLate(storage)) {
     yield {
       kind: "late_backup",
       summary: "uploads too slowly",
-      detail: lagNote,
+      detail: `the backup is ${lag} behind`,
     };
   }
 }

@@ -168,11 +168,13 @@ function formatBackup({ archive, backup }: StorageStatus): string {
     const command = `${formatRestoreCommand(archive)} --dry-run`;
     return `stopped; \`${command}\` shows what the prefix can restore`;
   }
+  if (backup.restorableToMs === 0n) return formatRestorableRange(backup);
+  // A leader counts the lag from its election at the earliest.
+  const bound = backup.error === "" ? "" : "at least ";
   const lag = backup.pendingEntries === 0n
     ? "up to date"
-    : `${formatDuration(Number(backup.lagMs))} behind`;
-  const isUnchecked = backup.error !== "" && backup.problem === "" &&
-    backup.restorableToMs > 0n;
+    : `${bound}${formatDuration(Number(backup.lagMs))} behind`;
+  const isUnchecked = backup.error !== "" && backup.problem === "";
   return `${lag}; ${formatRestorableRange(backup)}${
     isUnchecked ? ", as of the last successful check" : ""
   }`;

@@ -96,9 +96,11 @@ type BackupStatus = NonNullable<NonNullable<NodeStatus["storage"]>["backup"]>;
 function summarizeBackup(
   { pendingEntries, lagMs, restorableToMs, error }: BackupStatus,
 ): SummaryItem {
+  // A leader counts the lag from its election at the earliest.
+  const bound = error === "" ? "" : "at least ";
   const lag = pendingEntries === "0"
     ? "up to date"
-    : `${formatDuration(Number(lagMs))} behind`;
+    : `${bound}${formatDuration(Number(lagMs))} behind`;
   const text = restorableToMs === "0"
     ? "no restorable state is confirmed"
     : lag;

@@ -76,8 +76,12 @@ const CASES = {
     text: "The node is up; tolerates 0 more failures",
   },
   "an archive outage": {
-    fields: { storage: { backup: { lagMs: 12_000n, error: "refused" } } },
-    text: "a: cannot use the archive, and the backup is 12 s behind",
+    fields: {
+      storage: {
+        backup: { lagMs: 12_000n, restorableToMs: 1n, error: "refused" },
+      },
+    },
+    text: "a: cannot use the archive, and the backup is at least 12 s behind",
   },
   "an archive outage that also stops packing": {
     fields: { storage: { error: "refused", backup: { error: "refused" } } },

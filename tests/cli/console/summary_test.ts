@@ -96,6 +96,10 @@ Deno.test("summarizeCluster() reports the lag of the backup only if it can be re
   const behind = { pendingEntries: "7", lagMs: "2000" };
   assert.equal(describe({ ...behind, restorableToMs: "1" }), "2 s behind");
   assert.equal(
+    describe({ ...behind, restorableToMs: "1", error: "refused" }),
+    "at least 2 s behind",
+  );
+  assert.equal(
     describe({ ...behind, restorableToMs: "0" }),
     "no restorable state is confirmed",
   );

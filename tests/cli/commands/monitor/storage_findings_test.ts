@@ -33,3 +33,16 @@ Deno.test("checkStorage() reports an erasure only after its deadline", () => {
     "has not erased deleted records, 30 s after the deadline",
   ]);
 });
+
+Deno.test("checkStorage() does not take a new leader's time in office for the lag of a failing backup", () => {
+  const backup = { lagMs: 1_000n, error: "refused" };
+  assert.deepEqual(findProblems({ backup }), [
+    "cannot use the archive: refused",
+  ]);
+  assert.deepEqual(
+    findProblems({ backup: { ...backup, restorableToMs: 1n } }),
+    [
+      "cannot use the archive, and the backup is at least 1 s behind: refused",
+    ],
+  );
+});

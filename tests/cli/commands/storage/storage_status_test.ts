@@ -79,3 +79,16 @@ Deno.test("formatStatus() does not call a joining or stale node up to date", () 
     /leader, up to date\n.*joining, not caught up\n.*voter, not caught up$/,
   );
 });
+
+Deno.test("formatStatus() shows the lag of the backup only as far as the leader knows it", () => {
+  const formatBackup = (fields: object) => {
+    const backup = { pendingEntries: 9n, lagMs: 3_000n, error: "x", ...fields };
+    const status = create(GetStatusResponseSchema, {
+      storage: { archive: { url: "file:///a" }, backup },
+    });
+    const nodes = [{ name: "a", role: "leader", status }];
+    return formatStatus({ leader: "a", nodes } as never, 0)[1];
+  };
+  assert.equal(formatBackup({}), "backup    no restorable state is confirmed");
+  assert.match(formatBackup({ restorableToMs: 1n }), / at least 3 s behind; /);
+});

@@ -222,7 +222,7 @@ function checkNode(
   if (node.closesHandshake && node.state === "alive") {
     return [createWarning(
       `is unreachable at ${node.address}: it closes the connection during the TLS handshake`,
-      "Give it the same CA file as the other nodes, and read its log",
+      "Give it the same CA file as the other nodes, check its clock, and read its log",
     )];
   }
   if (status === undefined && snapshot.leader === undefined) {
@@ -236,6 +236,14 @@ function checkNode(
     if (snapshot.nodes.some((it) => it.name === name && isEmptyNode(it))) {
       return [];
     }
+  }
+  if (status === undefined && hasSuccessor(node, snapshot)) {
+    return [createWarning(
+      `is still a member under its former ID ${node.id}, but runs with a new one`,
+      `The leader replaces the former member. If it does not, run \`${
+        formatCommand("cluster remove", [node.id])
+      }\``,
+    )];
   }
   if (status === undefined) {
     const stateNote = node.state === "failed" || node.state === "left"
@@ -280,6 +288,19 @@ function checkNode(
     ));
   }
   return findings;
+}
+
+/** Reports whether a node of the same name responds at a member's address, and can replace it. */
+function hasSuccessor(
+  { name, address }: NodeSnapshot,
+  snapshot: ClusterSnapshot,
+): boolean {
+  return snapshot.leader !== undefined &&
+    !mayHaveOnlyCopy(findPossibleLoss(snapshot), name) &&
+    snapshot.nodes.some((other) =>
+      other.name === name && other.address === address &&
+      other.status !== undefined
+    );
 }
 
 function isEmptyNode({ role, state }: NodeSnapshot): boolean {

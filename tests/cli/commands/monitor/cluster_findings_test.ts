@@ -69,7 +69,7 @@ Deno.test("findProblems() names the CA file of a node that rejects this client",
   }];
   const findings = findProblems({ nodes, leader: "n2" } as never, 0);
   assert.match(findings.at(-1).problem, /during the TLS handshake/);
-  assert.match(findings.at(-1).remedy, /^Give it the same CA file/);
+  assert.match(findings.at(-1).remedy, /^Give it the same CA file.* its clock/);
 });
 
 Deno.test("countToleratedFailures() omits a voter whose certificate has expired", () => {
@@ -123,4 +123,16 @@ Deno.test("findProblems() reports a node that runs with an empty disk once, and 
   );
   assert.equal(findings.length, 1);
   assert.match(findings[0].problem, /^is running with an empty data directory/);
+});
+
+Deno.test("findProblems() does not advise starting a node whose successor runs at its address", () => {
+  const status = create(GetStatusResponseSchema, { diskFreeBytes: 10n ** 12n });
+  const node = { name: "n1", address: "n1:8400", role: "voter" };
+  const nodes = [{ ...node, id: "old" }, { ...node, id: "new", status }];
+  const [finding] = findProblems({ nodes, leader: "n2" } as never, 0);
+  assert.equal(
+    finding.problem,
+    "is still a member under its former ID old, but runs with a new one",
+  );
+  assert.match(finding.remedy, /`proglog cluster remove old`$/);
 });

@@ -363,7 +363,7 @@ function describeFailedCheck(name: string): NodeProblem {
     case "access_current":
       return {
         kind: "access_current",
-        summary: "rejects requests because its access rules have expired",
+        summary: "rejects requests because its access rules are unconfirmed",
       };
     case "certificate_usable":
       return {

@@ -360,3 +360,12 @@ Deno.test("evaluateHealth() says that writes fail if the leader rejects them", (
     /; a leads; writes fail, because the disk is full on a$/,
   );
 });
+
+Deno.test("findProblems() does not say that the access rules of a new process have expired", () => {
+  const problem =
+    "no leader has confirmed this node's access rules since it started";
+  const { findings } = judge({
+    failedChecks: [{ name: "access_current", problem }],
+  });
+  assert.doesNotMatch(findings[0].problem, /expired/);
+});

@@ -18,6 +18,7 @@ import { computeActivity, computeLogRates, type Sample } from "./top_sample.ts";
 import type { Line } from "../../terminal/lines.ts";
 import { toPartition } from "../../shared/partitions.ts";
 import { formatReaderName } from "../../shared/queue_names.ts";
+import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
 import { parsePartition } from "../../../core/text/vocabulary.ts";
 
 /**
@@ -307,6 +308,7 @@ const OPTIONAL_LOG_COLUMNS = ["LAST RECORD", "SIZE", "RECORDS", "PARTITION"];
 function formatLogRows(
   { current, previous, order, nowMs }: TopView,
 ): string[][] {
+  const timeMs = getClusterTimeMs(current.snapshot.nodes, nowMs);
   const rates = computeLogRates(current, previous);
   const logRate = (name: string) => rates.get(name) ?? 0;
   const sorted = current.logs.toSorted((a, b) => {
@@ -320,7 +322,7 @@ function formatLogRows(
     previous === undefined ? "..." : formatInteger(logRate(log.name)),
     formatInteger(log.nextOffset - log.lowestOffset),
     formatSize(log.sizeBytes),
-    formatAge(log.appendedMs, nowMs),
+    formatAge(log.appendedMs, timeMs),
   ]);
 }
 

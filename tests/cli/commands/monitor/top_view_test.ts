@@ -161,3 +161,18 @@ Deno.test("renderTop() keeps a failed node when it omits nodes, and counts the o
   assert.match(text, /^log11 +voter +UNREACHABLE/m);
   assert.match(text, /\(2 more\)/);
 });
+
+Deno.test("renderTop() shows the age of a record by the nodes' time if the local clock is wrong", () => {
+  const timeMs = 1_000_000 * SECOND_MS;
+  const nodes = ["log1", "log2"].map((name) => node(name, [0, 0, 0]));
+  for (const { status } of nodes) status.nowMs = BigInt(timeMs);
+  const logs = [{ ...log("orders", 1, 1), appendedMs: timeMs - 7 * SECOND_MS }];
+  const view = {
+    ...VIEW,
+    current: sample(0, nodes, logs),
+    previous: undefined,
+    nowMs: 2 * timeMs,
+  };
+  const lines = renderTop(view, { columns: 120, rows: 40 });
+  assert.ok(lines.some(({ text }) => /orders.* 7 s ago/.test(text)));
+});

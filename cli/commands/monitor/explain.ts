@@ -69,7 +69,8 @@ export function historyCommand(): AnyCommand {
         ...explanations.flatMap(formatExplanation),
         ...(explanations.length === 0
           ? [{
-            text: "No leader changes, rejected writes or stalls",
+            text:
+              "The available log lines show no leader changes, rejected writes or stalls",
           }]
           : []),
         ...findings.map(formatFinding),

@@ -1,0 +1,23 @@
+/** Tests that `proglog doctor history` says only what the log lines show. */
+import assert from "node:assert/strict";
+import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
+import { proglog } from "../../support/proglog.ts";
+
+Deno.test("doctor history does not rule out incidents before its oldest log line", async () => {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog_history_" });
+  try {
+    const options = agentOptions(directory, { kind: "insecure" });
+    await withAgent(options, async ({ address }) => {
+      const { out } = await proglog([
+        "doctor",
+        "history",
+        "--insecure",
+        "--addr",
+        address,
+      ]);
+      assert.match(out, /^The available log lines show no leader changes/);
+    });
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+});

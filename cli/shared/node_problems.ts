@@ -169,8 +169,7 @@ interface Voter {
 
 /**
  * Returns the number of voters that may fail before writes stop, judging by their own
- * statuses. Writes need a majority that has disk space, and a leader. A drained follower
- * votes, but does not take over.
+ * statuses. Writes need a majority that has disk space.
  */
 export function countSpareVoters(voters: readonly Voter[]): number {
   const writable = voters.filter(({ status, certificateError }) =>
@@ -178,13 +177,7 @@ export function countSpareVoters(voters: readonly Voter[]): number {
       ? certificateError && certificateError.kind !== "server_certificate"
       : !hasFullDisk(status)
   );
-  const candidates = writable.filter(({ status }) =>
-    status === undefined || !isDrained(status) || status.logs[0]?.raft?.isLeader
-  );
-  return Math.min(
-    writable.length - majority(voters.length),
-    candidates.length - 1,
-  );
+  return writable.length - majority(voters.length);
 }
 
 /** Reports whether a node is drained or stopping. */

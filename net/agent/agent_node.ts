@@ -350,7 +350,6 @@ export class AgentNode implements Node, LeaderFinder {
   #discountUnfitVoters<T extends VoterPlan>(plan: T, goneId: string): T {
     return discountUnfitVoters(plan, {
       members: this.#options.gossip.members(),
-      leaderId: this.#replica.leadership.leaderId,
       goneId,
     });
   }

@@ -1,19 +1,17 @@
 /**
  * Corrects the fault tolerance in the plan of a stop or a removal. Raft counts every
- * reachable voter, but writes need a majority that has disk space, and a voter that
- * is not drained to elect as the leader.
+ * reachable voter, but writes need a majority that has disk space.
  */
 import type { VoterSet } from "../../../core/cluster/voter_set.ts";
 import type { VoterPlan } from "../../../core/membership/removal.ts";
 import type { Member } from "../../../core/raft/configuration.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
-import { findDrainedNodes, findLiveNodes, TAG_DISK } from "../unfit_leader.ts";
+import { findLiveNodes, TAG_DISK } from "../unfit_leader.ts";
 
 /** The state of the cluster to which a plan applies. */
 interface PlanContext {
   /** The nodes known to gossip. */
   readonly members: readonly MemberView[];
-  readonly leaderId: string | undefined;
   /** The ID of the node that the plan stops or removes. */
   readonly goneId: string;
 }
@@ -43,32 +41,24 @@ export function discountUnfitVoters<Plan extends VoterPlan>(
 function judgeVoters(
   set: VoterSet,
   present: readonly Member[],
-  { members, leaderId }: PlanContext,
+  { members }: PlanContext,
 ): { readonly set: VoterSet; readonly reason?: string } {
   const aliveIds = findLiveNodes(members, () => true);
   const fullIds = findLiveNodes(members, (tags) => tags[TAG_DISK] === "low");
-  const drainedIds = findDrainedNodes(members);
   const alive = present.filter(({ id }) => aliveIds.has(id));
   const full = alive.filter(({ id }) => fullIds.has(id));
-  // A drained leader stays in office until it fails.
-  const drained = alive.filter(({ id }) =>
-    drainedIds.has(id) && !fullIds.has(id) && id !== leaderId
-  );
   // Gossip and the leader may disagree on which voters are up.
   const writableCount = Math.max(alive.length, set.reachable) - full.length;
   const faultToleranceLeft = Math.min(
     set.faultToleranceLeft,
     writableCount - set.quorum,
-    writableCount - drained.length - 1,
   );
   const corrected = { ...set, faultToleranceLeft };
   if (faultToleranceLeft >= 0 || set.faultToleranceLeft < 0) {
     return { set: corrected };
   }
-  const reason = writableCount < set.quorum
-    ? `the disk is full on ${full.map(({ name }) => name).join(", ")}`
-    : `no leader can be elected until the drain of ${
-      drained.map(({ name }) => name).join(" or ")
-    } ends`;
+  const reason = `the disk is full on ${
+    full.map(({ name }) => name).join(", ")
+  }`;
   return { set: corrected, reason };
 }

@@ -159,7 +159,7 @@ const TOLERANCE_CASES: [string, (object | undefined)[], number][] = [
   ["no problem", [{}, {}, {}], 1],
   ["a full follower", [{}, FULL, {}], 0],
   ["a drained follower", [{}, DRAINED, {}], 1],
-  ["two drained followers", [{}, DRAINED, DRAINED], 0],
+  ["two drained followers", [{}, DRAINED, DRAINED], 1],
   ["a drained leader and a drained follower", [DRAINED, DRAINED, {}], 1],
   ["a follower that has just crashed", [{}, undefined, {}], 0],
 ];

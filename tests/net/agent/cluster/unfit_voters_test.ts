@@ -5,12 +5,11 @@ import { planRemoval, planStop } from "../../../../core/membership/removal.ts";
 import { discountUnfitVoters } from "../../../../net/agent/cluster/unfit_voters.ts";
 
 const FULL = { disk: "low" };
-const DRAINED = { drained: "1" };
 const configuration = {
   members: ["a", "b", "c"].map((id) => ({ id, name: id, role: "voter" })),
 };
 
-/** Returns the tolerated failures before and after a plan, and its remarks. Node a leads. */
+/** Returns the tolerated failures before and after a plan, and its remarks. */
 function judge(plan, goneId: string, tagsById: Record<string, object>) {
   const members = ["a", "b", "c"].map((id) => ({
     status: "alive",
@@ -18,7 +17,6 @@ function judge(plan, goneId: string, tagsById: Record<string, object>) {
   }));
   const { voters: { before, after }, remarks } = discountUnfitVoters(plan, {
     members,
-    leaderId: "a",
     goneId,
   });
   return [before.faultToleranceLeft, after.faultToleranceLeft, ...remarks];
@@ -32,13 +30,6 @@ const STOP_CASES: [string, string, Record<string, object>, unknown[]][] = [
     0,
     -1,
     "writes fail without c: the disk is full on b",
-  ]],
-  ["one drained follower", "a", { a: DRAINED, b: DRAINED }, [1, 0]],
-  ["a drained leader that stays", "c", { a: DRAINED, b: DRAINED }, [1, 0]],
-  ["only drained successors", "a", { b: DRAINED, c: DRAINED }, [
-    0,
-    -1,
-    "writes fail without a: no leader can be elected until the drain of b or c ends",
   ]],
 ];
 

@@ -7,6 +7,7 @@
  */
 import { tryWriteStderr } from "../os/terminal.ts";
 import { type Logger as Pino, pino } from "pino";
+import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { escapeInvisible } from "../../core/names.ts";
 
@@ -56,6 +57,8 @@ export interface LoggerOptions {
   /** Writes one complete line. Defaults to stderr. */
   readonly write?: (line: string) => void;
   readonly wallMs?: () => number;
+  /** The clock that reveals a step of `wallMs`. Defaults to `wallMs` if that is set. */
+  readonly monotonicMs?: () => number;
 }
 
 /** Creates the root logger of a process. */
@@ -75,7 +78,9 @@ export function createLogger(options: LoggerOptions): RootLogger {
     },
     serializers: { error: (error) => toErrorFields(error) },
   }, { write: isText ? (line) => write(formatTextLine(line)) : write });
-  const recent = new RecentLineBuffer(wallMs);
+  const monotonicMs = options.monotonicMs ?? options.wallMs ??
+    (() => performance.now());
+  const recent = new RecentLineBuffer({ wallMs, monotonicMs });
   return new PinoLogger(root, options, recent);
 }
 
@@ -222,6 +227,8 @@ function formatValue(value: unknown): string {
 
 const RECENT_LINES_MAX = 2_000;
 const FIELDS_CHARS_MAX = 2_000;
+/** The smallest change of the wall clock that is taken for a step. */
+const CLOCK_STEP_MIN_MS = 1_000;
 
 /** A log line that is kept in memory. */
 interface RecentLine {
@@ -231,22 +238,28 @@ interface RecentLine {
   readonly fields: string;
 }
 
-/** A ring buffer of the most recent log lines. */
+/**
+ * A ring buffer of the most recent log lines. A step of the wall clock moves their times
+ * by the same amount, so that a reader can correct all of them by the current skew.
+ */
 class RecentLineBuffer {
-  readonly #wallMs: () => number;
+  readonly #clock: Clock;
+  /** The difference between the wall clock and the monotonic clock at the last reading. */
+  #offsetMs: number | undefined;
   /**
    * The stored lines. Once the buffer is full, the oldest is at index
    * `#oldestIndex`.
    */
-  readonly #lines: RecentLine[] = [];
+  #lines: RecentLine[] = [];
   #oldestIndex = 0;
 
-  constructor(wallMs: () => number) {
-    this.#wallMs = wallMs;
+  constructor(clock: Clock) {
+    this.#clock = clock;
   }
 
   /** The stored lines, oldest first. */
   get all(): readonly RecentLine[] {
+    this.#readClock();
     return [
       ...this.#lines.slice(this.#oldestIndex),
       ...this.#lines.slice(0, this.#oldestIndex),
@@ -256,7 +269,7 @@ class RecentLineBuffer {
   add(message: string, fields: Readonly<Record<string, unknown>>): void {
     const text = JSON.stringify(fields);
     const line = {
-      timeMs: this.#wallMs(),
+      timeMs: this.#readClock(),
       message,
       fields: text.length <= FIELDS_CHARS_MAX ? text : "{}",
     };
@@ -266,5 +279,20 @@ class RecentLineBuffer {
     }
     this.#lines[this.#oldestIndex] = line;
     this.#oldestIndex = (this.#oldestIndex + 1) % RECENT_LINES_MAX;
+  }
+
+  /** Returns the time, after moving the stored lines if the wall clock has stepped. */
+  #readClock(): number {
+    const nowMs = this.#clock.wallMs();
+    const offsetMs = nowMs - this.#clock.monotonicMs();
+    const stepMs = Math.round(offsetMs - (this.#offsetMs ?? offsetMs));
+    this.#offsetMs = offsetMs;
+    if (Math.abs(stepMs) >= CLOCK_STEP_MIN_MS) {
+      this.#lines = this.#lines.map((line) => ({
+        ...line,
+        timeMs: Math.max(0, line.timeMs + stepMs),
+      }));
+    }
+    return nowMs;
   }
 }

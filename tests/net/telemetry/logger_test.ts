@@ -139,3 +139,21 @@ Deno.test("createLogger() renames fields that have the name of one of its own ke
     '{"level":"info","time":"1970-01-01T00:00:00.000Z","field_level":2,"field_time":"now","field_message":"hello","by":"root","message":"pinned"}\n',
   ]);
 });
+
+Deno.test("the times of recent lines follow each step of the wall clock", () => {
+  let [elapsedMs, errorMs] = [0, 0];
+  const logger = createLogger({
+    level: "silent",
+    format: "json",
+    wallMs: () => 1e9 + elapsedMs + errorMs,
+    monotonicMs: () => elapsedMs,
+  });
+  for (errorMs of [0, -7e6, 4e9, 0]) {
+    elapsedMs += 10;
+    logger.info("event");
+  }
+  const readTimes = () => logger.recent.map(({ timeMs }) => timeMs - 1e9);
+  assert.deepEqual(readTimes(), [10, 20, 30, 40]);
+  errorMs = 5_000;
+  assert.deepEqual(readTimes(), [5_010, 5_020, 5_030, 5_040]);
+});

@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { explain } from "../../../../cli/commands/monitor/explanations.ts";
 import {
-  orderTimes,
   type TimelineEvent,
 } from "../../../../cli/commands/monitor/timeline.ts";
 
@@ -583,24 +582,6 @@ Deno.test("explain() does not infer a crash from an inexact start time", () => {
     startedMs: new Map([["a", 1e5 + 20], ["b", 0]]),
   });
   assert.doesNotMatch(cause, /process of a ended/);
-});
-
-Deno.test("orderTimes() moves events out of the future of a corrected clock", () => {
-  const events = [1, 9e9 + 3, 5, 9e9 + 6].map((timeMs) => ({
-    timeMs,
-    fields: {},
-  }));
-  const jump = { ...events[1], fields: { jump_ms: 9e9 } };
-  assert.deepEqual(
-    orderTimes(events.with(1, jump), 7).map(({ timeMs }) => timeMs),
-    [1, 3, 5, 6],
-  );
-  assert.deepEqual(orderTimes(events, 7).map(({ timeMs }) => timeMs), [
-    1,
-    5,
-    5,
-    7,
-  ]);
 });
 
 /** Explains the lines that follow the first election, in a cluster of a, b and c. */

@@ -229,7 +229,9 @@ export function findRejectionReason(
     return `expired on ${formatIsoTime(validUntilMs)}`;
   }
   if (nowMs < validFromMs) {
-    return `is not valid before ${formatIsoTime(validFromMs)}`;
+    return `is not valid before ${
+      formatIsoTime(validFromMs)
+    }, so this machine's clock may be behind`;
   }
   if (use === "server") return undefined;
   const problem = findEncodingProblem(certificate.raw);

@@ -65,7 +65,7 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
   assert.equal(doctor.code, 3, doctor.stderr);
   assert.match(
     doctor.stdout,
-    /^!! .*appends are rejected[^]*^recent incidents.*\n.*rejected appends/m,
+    /^!! .*appends are rejected[^]*^recent incidents.*\n.*could not accept appends/m,
   );
 
   const read = await run(["consume"]);

@@ -7,23 +7,18 @@ import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 
 /**
- * Returns one line for each node whose clock is ahead of the trusted time. It is
- * not a finding, because a long outage of the cluster has the same effect. It
- * omits the clocks that are known to be wrong, which are findings.
+ * Returns a line if the leader's clock is ahead of the trusted time, which delays retention.
+ * It is not a finding, because a long outage of the cluster has the same effect. It
+ * omits a clock that is known to be wrong, which is a finding.
  */
 export function listClockNotices({ nodes }: ClusterSnapshot): string[] {
-  const wrongClocks = findWrongClocks(nodes, Date.now());
-  return nodes.filter((node) => !wrongClocks.has(node)).flatMap(
-    ({ name, role, status }) => {
-      const { clockJumpMs, clockJumpRemainingMs } = status?.storage ?? {};
-      if (!clockJumpMs) return [];
-      const jump = formatRoundedDuration(Number(clockJumpMs));
-      const advice = role === "leader"
-        ? `Retention accepts that time in ${
-          formatDuration(Number(clockJumpRemainingMs))
-        }, so correct the clock if it is wrong`
-        : "Correct the clock if it is wrong";
-      return `${name}: its clock is ${jump} ahead of the trusted time, after a jump, an outage or an idle period. ${advice}`;
-    },
-  );
+  const leader = nodes.find(({ role }) => role === "leader");
+  const storage = leader?.status?.storage;
+  if (leader === undefined || !storage?.clockJumpMs) return [];
+  if (findWrongClocks(nodes, Date.now()).has(leader)) return [];
+  const jump = formatRoundedDuration(Number(storage.clockJumpMs));
+  const remaining = formatDuration(Number(storage.clockJumpRemainingMs));
+  return [
+    `${leader.name}: its clock is ${jump} ahead of the trusted time, after a jump, an outage or an idle period. Retention accepts that time in ${remaining}, so correct the clock if it is wrong`,
+  ];
 }

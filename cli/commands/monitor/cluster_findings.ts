@@ -247,7 +247,7 @@ function checkNode(
   }
   if (status === undefined) {
     const stateNote = node.state === "failed" || node.state === "left"
-      ? ` (${node.state === "left" ? "left" : "silent"} for ${
+      ? ` (${node.state === "left" ? "left for" : "silent for over"} ${
         formatDuration(node.sinceMs)
       })`
       : "";

@@ -34,7 +34,7 @@ export function explainRejectedAppends(
   };
   return events.filter(startsRejectionPeriod).map((event) => ({
     timeMs: event.timeMs,
-    incident: `${event.node} rejected appends`,
+    incident: `${event.node} could not accept appends`,
     cause: parseDiskProblem(event),
     evidence: [event],
   }));

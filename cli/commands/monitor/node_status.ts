@@ -69,7 +69,7 @@ function formatLogLines(log: LogStatus, spareCount: number): string[] {
     ? `empty, next offset ${log.nextOffset}`
     : `offsets ${log.lowestOffset} to ${log.nextOffset - 1n}`;
   const lines = [
-    `log       ${log.name}: ${range}, ${
+    `log       ${log.name}: ${range}; all topics: ${
       formatSize(Number(log.sizeBytes))
     } in ${log.segmentCount} segments, index ${log.lastIndex}, term ${log.lastTerm}`,
   ];

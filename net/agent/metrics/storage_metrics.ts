@@ -138,7 +138,8 @@ type BackupStatus = ArchiveStatus & { readonly intervalMs: number };
 const BACKUP_METRICS: readonly StatusMetric<BackupStatus>[] = [
   {
     name: "proglog_backup_lag_seconds",
-    help: "Age of the oldest entry that the archive cannot restore, or 0.",
+    help:
+      "Age of the oldest entry that the archive cannot restore, or 0. It is at most the time since the election.",
     type: "gauge",
     read: ({ lagMs }) => lagMs / 1_000,
   },

@@ -96,20 +96,24 @@ export function planTrim(
     : start === nextOffset
     ? [`no record ${isDeferred ? "will be" : "is"} left in ${log.name}`]
     : [];
-  const jobs = queues.reduce(
-    (sum, { finished }) =>
-      sum + finished.countOpenBelow(start) -
-      finished.countOpenBelow(log.startOffset),
-    0,
-  );
+  const openCounts = new Map(queues.map(({ name, finished }) => [
+    name,
+    finished.countOpenBelow(start) - finished.countOpenBelow(log.startOffset),
+  ]));
+  const jobs = openCounts.values().reduce((sum, count) => sum + count, 0);
+  const moves = movedCursors.map((cursor) => {
+    const move = describeMove(log, cursor, start);
+    const openCount = openCounts.get(cursor.name);
+    return openCount === undefined
+      ? move
+      : toQueueMove(move, { openCount, storedCount: 0 });
+  });
   return {
     change,
     ...summarizeDeletedRecords(log, records),
     ...(jobs > 0 && { jobs }),
     ...(countLetters && { letters: countLetters(start) }),
-    ...summarizeAffectedCursors(
-      movedCursors.map((cursor) => describeMove(log, cursor, start)),
-    ),
+    ...summarizeAffectedCursors(moves),
     remarks: [...remarks, ...describeGaps(records > 0 ? [log] : [])],
   };
 }

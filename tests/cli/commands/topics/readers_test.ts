@@ -264,3 +264,11 @@ Deno.test("groups reset does not count a waiting job as repeated", () =>
       assert.deepEqual([skipped, repeated], counts, `--to ${to}`);
     }
   }));
+
+Deno.test("topics trim counts only the open jobs of a queue as skipped", () =>
+  withSecureCluster(async (cluster) => {
+    await createStuckQueue(cluster);
+    const trim = "topics trim mail --before 3 --dry-run --json";
+    const [{ skipped }] = JSON.parse(await cluster.expect(trim, /./)).cursors;
+    assert.equal(skipped, 1);
+  }));

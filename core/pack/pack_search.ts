@@ -3,6 +3,7 @@
  * the indexes rule out most blocks, so a search reads few or none.
  */
 import { type Cold, isCold, whenWarm } from "../cold_read.ts";
+import { MINUTE_MS } from "../timing/time.ts";
 import { type Extent, type ExtentGroup, isLost } from "./manifest.ts";
 import type { PackReader } from "./pack_reader.ts";
 import type { OffsetRange } from "./run.ts";
@@ -175,9 +176,18 @@ async function findNewestInExtent(
   return { bytes, offset: undefined };
 }
 
-/** Estimates the append time of a record from its extent, without any read. */
-export function estimateAppendTimeMs(extent: Extent, offset: number): number {
+/**
+ * Estimates the append time of a record from its extent, without any read. If a wrong
+ * clock has put the end of the extent more than a minute after `nowMs`, it returns the
+ * earliest time in the extent, so that an old record does not look new.
+ */
+export function estimateAppendTimeMs(
+  extent: Pick<Extent, "fromOffset" | "endOffset" | "timeMinMs" | "timeMaxMs">,
+  offset: number,
+  nowMs: number = Infinity,
+): number {
   const { fromOffset, endOffset, timeMinMs, timeMaxMs } = extent;
+  if (timeMaxMs > nowMs + MINUTE_MS) return timeMinMs;
   const fraction = (offset - fromOffset) /
     Math.max(1, endOffset - 1 - fromOffset);
   return Math.round(timeMinMs + fraction * (timeMaxMs - timeMinMs));

@@ -20,8 +20,9 @@ export type TimedLog = Pick<
 export function estimateAppendTimeMs(
   log: TimedLog,
   from: number,
+  nowMs?: number,
 ): number | undefined | Cold {
-  return readOrEstimateTimeMs(log, from, () => {
+  return readOrEstimateTimeMs(log, { offset: from, nowMs }, () => {
     const batch = readNextRecord(log, from);
     return isCold(batch) ? batch : batch?.appendTimeMs;
   });
@@ -34,10 +35,13 @@ export function estimateAppendTimeMs(
  */
 export function readOrEstimateTimeMs(
   log: TimedLog,
-  offset: number,
+  { offset, nowMs }: {
+    readonly offset: number;
+    readonly nowMs: number | undefined;
+  },
   read: () => number | undefined | Cold,
 ): number | undefined | Cold {
-  const estimateMs = log.estimatePackedTimeMs(offset);
+  const estimateMs = log.estimatePackedTimeMs(offset, nowMs);
   if (estimateMs === undefined) return read();
   return (log.isInLocalPack(offset) ? tryCall(read) : undefined) ?? estimateMs;
 }

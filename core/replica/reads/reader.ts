@@ -405,9 +405,13 @@ export class ReplicaReader {
    * Estimates the append time of a packed record without reading it. Returns
    * undefined if the record is not in a pack.
    */
-  estimatePackedTimeMs(logId: LogId, recordOffset: number): number | undefined {
+  estimatePackedTimeMs(
+    logId: LogId,
+    recordOffset: number,
+    nowMs?: number,
+  ): number | undefined {
     const extent = this.#manifest.findExtent(logId, recordOffset);
-    return extent && estimateAppendTimeMs(extent, recordOffset);
+    return extent && estimateAppendTimeMs(extent, recordOffset, nowMs);
   }
 
   /** Reports whether a record is in a pack that every node keeps on its own disk. */

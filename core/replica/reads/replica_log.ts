@@ -106,8 +106,11 @@ export class ReplicaLog {
   }
 
   /** Estimates the append time of a packed record. See `ReplicaReader`. */
-  estimatePackedTimeMs(recordOffset: number): number | undefined {
-    return this.#reader.estimatePackedTimeMs(this.#id, recordOffset);
+  estimatePackedTimeMs(
+    recordOffset: number,
+    nowMs?: number,
+  ): number | undefined {
+    return this.#reader.estimatePackedTimeMs(this.#id, recordOffset, nowMs);
   }
 
   /** Reports whether a record is in a local pack. See `ReplicaReader`. */

@@ -72,6 +72,7 @@ export function computeLag(input: LagInput): LagStats | Cold {
   const first = estimateAppendTimeMs(
     log,
     Math.max(cursor.offset, log.lowestOffset),
+    nowMs,
   );
   if (isCold(first)) return first;
   const appendTimeMs = first ?? nowMs;

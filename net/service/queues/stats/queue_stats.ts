@@ -214,7 +214,7 @@ function listOldestStored(
 
 /** Returns the time at which a job first became due. It never reads the archive. */
 function readDueTime(
-  { replica, state, log, queue }: QueueStatsInput,
+  { replica, state, log, queue, nowMs }: QueueStatsInput,
   offset: number,
 ): number | undefined | Cold {
   const { attempts, dueMs = 0 } = state.failed.get(offset) ?? {};
@@ -227,7 +227,7 @@ function readDueTime(
     if (isCold(job)) return job;
     return Math.max(job.dueMs, job.appendTimeMs) || undefined;
   }
-  const timeMs = readOrEstimateTimeMs(log, offset, () => {
+  const timeMs = readOrEstimateTimeMs(log, { offset, nowMs }, () => {
     const batch = readSingleRecord(log, offset);
     if (batch === undefined || isCold(batch)) return batch;
     const { headers } = decodeRecord(batch.buffer, batch.recordsStart);

@@ -24,6 +24,7 @@ export function retentionHeldMs(
   const appendTimeMs = estimateAppendTimeMs(
     log,
     state.finished.nextOpenOffset(log.lowestOffset),
+    nowMs,
   );
   if (isCold(appendTimeMs)) return appendTimeMs;
   return Math.max(0, nowMs - (appendTimeMs ?? nowMs) - ageMaxMs);

@@ -109,3 +109,8 @@ export function formatAge(timeMs: number | undefined, nowMs: number): string {
   if (timeMs === undefined) return "-";
   return formatElapsed(nowMs - timeMs);
 }
+
+/** Formats the time of a past event as local time, followed by its age. */
+export function formatPastTime(timeMs: number, nowMs: number): string {
+  return `${formatLocalSeconds(timeMs)} (${formatAge(timeMs, nowMs)})`;
+}

@@ -49,10 +49,11 @@ export function formatRoundedDuration(ms: number): string {
 
 /**
  * Formats the distance of a past event from the present, such as "3 min ago". An event
- * that a wrong clock has put more than a minute into the future is "in 45 d".
+ * that a wrong clock has put more than a minute into the future is
+ * "45 d ahead: wrong clock".
  */
 export function formatElapsed(elapsedMs: number): string {
   return elapsedMs < -MINUTE_MS
-    ? `in ${formatRoundedDuration(-elapsedMs)}`
+    ? `${formatRoundedDuration(-elapsedMs)} ahead: wrong clock`
     : `${formatDuration(Math.max(0, elapsedMs))} ago`;
 }

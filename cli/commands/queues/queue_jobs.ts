@@ -15,7 +15,7 @@ import type { JobInfo, LogInfo } from "../../../net/client/mod.ts";
 import { commandLineOnly } from "../../options/options.ts";
 import { recordToJson } from "../records/record_json.ts";
 import { formatTable } from "../../text/table.ts";
-import { formatLocalSeconds } from "../../text/times.ts";
+import { formatLocalSeconds, formatPastTime } from "../../text/times.ts";
 import { elideEnd } from "../../text/width.ts";
 import {
   describeNamedQueue,
@@ -223,9 +223,9 @@ export function formatJobDetails(
     ["due", dueMs !== undefined && formatDue(dueMs, formatTime)],
     [
       describeAppend(job, log),
-      appendTimeMs > 0 && formatTime(appendTimeMs),
+      appendTimeMs > 0 && formatPastTime(appendTimeMs, nowMs),
     ],
-    ["finished", finishedMs !== undefined && formatTime(finishedMs)],
+    ["finished", finishedMs !== undefined && formatPastTime(finishedMs, nowMs)],
     ["copy", letter !== undefined && `offset ${letter} of topic ${deadLog}`],
     [
       "key",

@@ -28,6 +28,7 @@ import {
   toPlainJson,
 } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
+import { formatPastTime } from "../../text/times.ts";
 import { formatInterval, parseDurationMs } from "../../text/units.ts";
 import {
   bytesToJson,
@@ -201,7 +202,7 @@ function toRow(info: ScheduleInfo): string[] {
   return [
     id,
     cron ? `${cron} (${timeZone})` : `every ${formatInterval(everyMs)}`,
-    formatRun(info.lastMs),
+    info.lastMs ? formatPastTime(info.lastMs, Date.now()) : "never",
     `${formatRun(info.nextMs)}${error ? `: ${error}` : ""}`,
     info.author ?? "-",
   ].map(escapeInvisible).concat(formatValueCell(info.value) || "-");

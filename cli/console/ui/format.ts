@@ -1,6 +1,7 @@
 /** Formats numbers, sizes, durations and times for display. */
 import {
   formatDuration as formatLongDuration,
+  formatElapsed,
   formatSize,
 } from "../../../core/text/units.ts";
 import { MINUTE_MS } from "../../../core/timing/time.ts";
@@ -64,7 +65,7 @@ const JUST_NOW_THRESHOLD_MS = 5_000;
 export function formatAge(timeMs: number): string {
   if (timeMs === 0) return "never";
   const ageMs = Date.now() - timeMs;
-  if (ageMs < -MINUTE_MS) return `in ${formatDuration(-ageMs)}`;
+  if (ageMs < -MINUTE_MS) return formatElapsed(ageMs);
   return ageMs < JUST_NOW_THRESHOLD_MS ? "now" : `${formatDuration(ageMs)} ago`;
 }
 

@@ -8,6 +8,7 @@ import {
 import {
   formatAge,
   formatLocalTime,
+  formatPastTime,
   parseTime,
 } from "../../../cli/text/times.ts";
 import { parseBefore } from "../../../cli/commands/logs/trim.ts";
@@ -114,5 +115,13 @@ Deno.test("parseTime() rejects a local time that daylight saving time skips", as
 
 Deno.test("formatAge() does not report a time far in the future as recent", () => {
   const ages = [-34_000, 2_000, 45 * 86_400_000].map((ms) => formatAge(ms, 0));
-  assert.deepEqual(ages, ["34 s ago", "0 s ago", "in 45 d"]);
+  assert.deepEqual(ages, ["34 s ago", "0 s ago", "45 d ahead: wrong clock"]);
+});
+
+Deno.test("formatPastTime() attributes a time in the future to a wrong clock", () => {
+  assert.match(formatPastTime(2_000, 0), / \(0 s ago\)$/);
+  assert.match(
+    formatPastTime(45 * 86_400_000, 0),
+    /\(45 d ahead: wrong clock\)$/,
+  );
 });

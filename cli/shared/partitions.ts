@@ -106,9 +106,10 @@ export async function lookUpDescriptions(
 /** Lists the logs, or returns none on a failure, which must not hide the caller's result. */
 export async function listLogsIfPossible(
   { logs }: Pick<ProglogClient, "logs">,
+  prefix = "",
 ): Promise<LogInfo[]> {
   try {
-    return await Array.fromAsync(logs.list());
+    return await Array.fromAsync(logs.list({ prefix }));
   } catch (error) {
     if (isProglogError(error)) return [];
     throw error;

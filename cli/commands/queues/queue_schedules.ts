@@ -21,6 +21,7 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
+import { warnOfIncompleteRestores } from "../../shared/incomplete_restores.ts";
 import {
   printEscaped,
   printJson,
@@ -80,9 +81,12 @@ export function scheduleCommand(): AnyCommand {
         );
       }
       const options = readClientOptions(cmd);
-      await withClient(options, async ({ queues }) => {
+      await withClient(options, async (client) => {
+        const { queues } = client;
         if (id === undefined) {
-          return printSchedules(await queues.schedules(topic), options);
+          const schedules = await queues.schedules(topic);
+          await warnOfIncompleteRestores(client, { name: topic });
+          return printSchedules(schedules, options);
         }
         if (isRun) {
           const jobId = await queues.runSchedule(topic, id);

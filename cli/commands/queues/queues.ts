@@ -16,6 +16,7 @@ import type {
 import { olderLeaderError } from "../../../net/client/topics.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
+import { warnOfIncompleteRestores } from "../../shared/incomplete_restores.ts";
 import {
   toReaderPermissions,
   warnIfFiltered,
@@ -105,13 +106,13 @@ function listCommand(): AnyCommand {
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
       const { log, topic } = cmd.opts();
-      const queues = await withClient(
-        options,
-        (client) =>
-          topic === undefined
-            ? listLogQueues(client, log)
-            : listTopicQueues(client, { name: topic }),
-      );
+      const queues = await withClient(options, async (client) => {
+        const listed = topic === undefined
+          ? await listLogQueues(client, log)
+          : await listTopicQueues(client, { name: topic });
+        await warnOfIncompleteRestores(client, { name: topic ?? log });
+        return listed;
+      });
       await warnIfFiltered(
         options,
         toReaderPermissions(["queue"], topic ?? log),

@@ -28,6 +28,7 @@ import {
 } from "../../options/if_not_exists.ts";
 import { partitionOption } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
+import { warnOfIncompleteRestores } from "../../shared/incomplete_restores.ts";
 import {
   toViewPermission,
   warnIfFiltered,
@@ -103,10 +104,11 @@ function listCommand(): AnyCommand {
   }).argument("[prefix]", "list only topics whose names start with this", "");
   return addClientOptions(command).action(async (prefix: string, _, cmd) => {
     const options = readClientOptions(cmd);
-    const topics = await withClient(
-      options,
-      (client) => Array.fromAsync(client.topics.list({ prefix })),
-    );
+    const topics = await withClient(options, async (client) => {
+      const listed = await Array.fromAsync(client.topics.list({ prefix }));
+      await warnOfIncompleteRestores(client, { prefix });
+      return listed;
+    });
     await warnIfFiltered(options, [toViewPermission("log", prefix)]);
     if (options.json) return printJson({ topics: topics.map(topicToJson) });
     const view = { nowMs: Date.now(), width: outputWidth() };

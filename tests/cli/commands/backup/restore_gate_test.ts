@@ -37,7 +37,10 @@ Deno.test("a topic rejects its clients until its restore is complete", async () 
   });
   await cluster.create("blocker");
   await cluster.client.cursors.put({ log: "blocker", cursor: "c", offset: 0 });
-  assert.match((await cluster.run(restore.split(" "))).err, /incomplete/);
+  assert.match(
+    (await cluster.run(restore.split(" "))).err,
+    /did not complete the restore/,
+  );
   await run(cluster, "topics delete blocker --yes");
 
   for (
@@ -64,6 +67,13 @@ Deno.test("a topic rejects its clients until its restore is complete", async () 
     await run(cluster, "topics describe mail"),
     /restore +INCOMPLETE/,
   );
+  for (const line of ["topics", "queues", "queues schedule mail"]) {
+    const { err } = await cluster.run(line.split(" "));
+    assert.match(err, /the restore of topic mail is incomplete/, line);
+  }
+  for (const line of ["topics list x", "queues list --topic default"]) {
+    assert.doesNotMatch((await cluster.run(line.split(" "))).err, /restore/);
+  }
   const partial = `${cluster.directory}/partial`;
   for (
     const line of [
@@ -99,6 +109,7 @@ Deno.test("a topic rejects its clients until its restore is complete", async () 
   await new Promise((resolve) => setTimeout(resolve, 300));
   await run(cluster, restore);
   await added;
+  assert.equal((await cluster.run(["topics"])).err, "");
   for (const id of ["c", "d"]) await queue.waitFor(id);
   await worker.close();
   assert.deepEqual(ran.sort(), ["c", "d"]);
@@ -189,7 +200,10 @@ Deno.test("a client that opens its queue during a restore does not resolve the d
     await cluster.client.cursors.put({ log: "blocker", cursor, offset: 0 });
   }
   const restore = `backup restore ${source.directory}/f --topic mail,mail.dead`;
-  assert.match((await cluster.run(restore.split(" "))).err, /incomplete/);
+  assert.match(
+    (await cluster.run(restore.split(" "))).err,
+    /did not complete the restore/,
+  );
   await run(cluster, "topics delete blocker --yes");
   const queue = cluster.client.queue("mail", { attemptsMax: 1 });
   await queue.open();

@@ -62,7 +62,7 @@ export function formatGroupTable(
       group.lag.records === 0 && countUncommitted(group) > 0
         ? "unknown"
         : formatLagAge(group.lag),
-      formatAge(group.activeMs, nowMs),
+      formatActivity(group, nowMs),
       formatMembership(group, group.owner ?? "-"),
     ]),
   ], { width, optional: ["OWNER", "ACTIVE", "BEHIND", "MEMBERS"] });
@@ -138,7 +138,7 @@ export function formatGroupDetails(group: Reader, view: View): string[] {
       ? []
       : [["loss in", formatDuration(lag.timeToLossMs)]],
     ...formatUncommitted(group),
-    ["active", formatAge(group.activeMs, view.nowMs)],
+    ["active", formatActivity(group, view.nowMs)],
     ...owner === undefined ? [] : [["owner", owner]],
   ]);
   const tables = [
@@ -353,4 +353,17 @@ export function groupSummaryToJson(
 ): Record<string, unknown> {
   const totals = topics.map(({ partitions: _, ...topic }) => topic);
   return toJson({ ...group, topics: totals });
+}
+
+/**
+ * Formats the time since a reader was last active. A queue records only when its first
+ * open job ends, so later jobs may have ended since then while one is open.
+ */
+function formatActivity(
+  { kind, lag, activeMs }: Reader,
+  nowMs: number,
+): string {
+  return kind === "queue" && lag.records > 0
+    ? "unknown"
+    : formatAge(activeMs, nowMs);
 }

@@ -1,9 +1,6 @@
 /** The options and output formats that the subcommands of `proglog queues` share. */
 import { Buffer, isUtf8 } from "node:buffer";
-import {
-  ORIGIN_LABEL,
-  parseOrigin,
-} from "../../../core/cluster/logs/restore_origin.ts";
+import { hasRestoreTime } from "../../../core/cluster/logs/restore_origin.ts";
 import {
   formatDuration,
   formatElapsed,
@@ -183,11 +180,7 @@ function formatFailures(
 /** Names the event that the append time of a job records. */
 function describeAppend(job: JobInfo, log: LogInfo | undefined): string {
   if (job.state === "dead" || job.state === "resolved") return "died";
-  const origin = parseOrigin(log?.labels[ORIGIN_LABEL]);
-  // A job that waited in a store has kept its time, which precedes the restored log.
-  const hasRestoreTime = job.offset < (origin?.endOffset ?? 0) &&
-    job.appendTimeMs >= (log?.createdMs ?? 0);
-  return hasRestoreTime ? "restored" : "added";
+  return log && hasRestoreTime(job, log) ? "restored" : "added";
 }
 
 /** Formats all details of one job. `log` is its partition, if the caller may describe that. */

@@ -2,12 +2,14 @@
  * A list of jobs. Each item shows the job's state and failure reason, and
  * expands to show its record, result and stack trace.
  */
+import { hasRestoreTime } from "../../../core/cluster/logs/restore_origin.ts";
 import { formatElapsed } from "../../../core/text/units.ts";
 import { useEffect, useState } from "preact/hooks";
 import { describePartition } from "../../../core/text/vocabulary.ts";
+import { call } from "./api.ts";
 import { formatJobState, getJob, type QueueName } from "./job_api.ts";
 import type { JobRequest } from "./job_dialog.ts";
-import type { Job, WireRecord } from "./messages.ts";
+import type { Job, LogInfo, WireRecord } from "./messages.ts";
 import { type Locate, usePartitions } from "./partitions.ts";
 import { RecordDetails } from "./record_list.ts";
 import { Row } from "./rows.ts";
@@ -43,21 +45,41 @@ interface Props {
 /** Renders a list of jobs. */
 export function JobList({ jobs, ...props }: Props) {
   const locate = usePartitions(jobs.map(({ log }) => log));
+  const getLogName = (job: Job) => job.log || props.queue.log;
+  const logs = useLogs([...new Set(jobs.map(getLogName))].sort());
   return html`
     <ol class="card jobs" aria-label="Jobs">${jobs.map((job) =>
       html`
         <${JobItem} key=${`${job.log} ${job.offset} ${job.letter}`} job=${job} locate=${locate}
-          ...${props} />
+          log=${logs.get(getLogName(job))} ...${props} />
       `
     )}</ol>
   `;
 }
 
+/** Describes logs in the background. It omits those that the cluster does not describe. */
+function useLogs(names: readonly string[]): ReadonlyMap<string, LogInfo> {
+  const [logs, setLogs] = useState(new Map<string, LogInfo>());
+  useEffect(() => {
+    for (const name of names.filter((name) => !logs.has(name))) {
+      call<LogInfo>("proglog.v1.Logs/Describe", { name }).then(
+        (log) => setLogs((known) => new Map(known).set(name, log)),
+        // A user who may list jobs may lack the permission to describe their log.
+        () => undefined,
+      );
+    }
+  }, [names.join(" ")]);
+  return logs;
+}
+
 function JobItem(
-  { job, queue, locate, isExpanded = false, onRequest }: Omit<Props, "jobs"> & {
-    readonly job: Job;
-    readonly locate: Locate;
-  },
+  { job, queue, locate, log, isExpanded = false, onRequest }:
+    & Omit<Props, "jobs">
+    & {
+      readonly job: Job;
+      readonly locate: Locate;
+      readonly log: LogInfo | undefined;
+    },
 ) {
   const [isOpen, setOpen] = useState(isExpanded);
   const state = formatJobState(job);
@@ -80,7 +102,12 @@ function JobItem(
           <span class="role ${STATE_CLASSES[state] ?? ""}">${job.isCanceled
             ? "canceled"
             : state}</span>
-          <span class="quiet">${describeJob(job, locate, Date.now())}</span></p>
+          <span class="quiet">${describeJob(
+            job,
+            locate,
+            Date.now(),
+            log,
+          )}</span></p>
         ${job.reason !== "" && html`<p class="job-reason">${job.reason}</p>`}
         ${result !== undefined &&
           html`<p class="job-reason text">Result: ${renderPreview(result)}</p>`}
@@ -155,14 +182,28 @@ function toRow({ record, offset, appendTimeMs }: Job): Row | undefined {
   return record && new Row(record, position);
 }
 
-function describeJob(job: Job, locate: Locate, nowMs: number): string {
+function describeAppend(job: Job, log: LogInfo | undefined): string {
+  const isRestored = log !== undefined && hasRestoreTime(
+    { offset: Number(job.offset), appendTimeMs: Number(job.appendTimeMs) },
+    { labels: log.settings?.labels ?? {}, createdMs: Number(log.createdMs) },
+  );
+  return isRestored ? "restored" : "added";
+}
+
+/** Returns the summary beside a job's state. `log` is its partition, if that is known. */
+export function describeJob(
+  job: Job,
+  locate: Locate,
+  nowMs: number,
+  log?: LogInfo,
+): string {
   const { attempts, earlierAttempts = 0, worker } = job;
   const hasDied = ["dead", "resolved"].includes(formatJobState(job));
   const dueMs = Number(job.dueMs);
   const finishedMs = Number(job.finishedMs);
   const sinceMs = Math.max(dueMs, Number(job.appendTimeMs));
   const age = formatDuration(Math.max(0, nowMs - sinceMs));
-  let timeText = `${hasDied ? "died" : "added"} ${
+  let timeText = `${hasDied ? "died" : describeAppend(job, log)} ${
     formatElapsed(nowMs - sinceMs)
   }`;
   if (finishedMs > 0) timeText = `finished ${formatAge(finishedMs)}`;

@@ -46,3 +46,17 @@ export function parseOrigin(label: string = ""): RestoreOrigin | undefined {
   const [, firstId, end] = pairs[0]!;
   return { endOffset: Number(end), isSuccessor: firstId !== "-", ancestors };
 }
+
+/** Reports whether the append time of a job is that of the restore of its log. */
+export function hasRestoreTime(
+  job: { readonly offset: number; readonly appendTimeMs: number },
+  log: {
+    readonly labels: Readonly<Record<string, string>>;
+    readonly createdMs: number | undefined;
+  },
+): boolean {
+  const origin = parseOrigin(log.labels[ORIGIN_LABEL]);
+  // A job that waited in a store has kept its time, which precedes the restored log.
+  return job.offset < (origin?.endOffset ?? 0) &&
+    job.appendTimeMs >= (log.createdMs ?? 0);
+}

@@ -1,0 +1,25 @@
+/** Tests the descriptions in the list of jobs. */
+import assert from "node:assert/strict";
+import { describeJob } from "../../../cli/console/ui/job_list.ts";
+import type { Job, LogInfo } from "../../../cli/console/ui/messages.ts";
+import { ORIGIN_LABEL } from "../../../core/cluster/logs/restore_origin.ts";
+import { parsePartition } from "../../../core/text/vocabulary.ts";
+
+Deno.test("describeJob() does not report the time of a restore as that of an addition", () => {
+  const settings = { labels: { [ORIGIN_LABEL]: "- 2" } };
+  const log = { createdMs: "5000", settings } as unknown as LogInfo;
+  const describe = (offset: string, appendTimeMs: string) => {
+    const job = {
+      offset,
+      appendTimeMs,
+      state: "JOB_STATE_READY",
+      dueMs: "0",
+      log: "",
+      worker: "",
+    };
+    return describeJob(job as Job, parsePartition, 9_000, log);
+  };
+  assert.equal(describe("1", "6000"), "restored 3 s ago");
+  assert.equal(describe("1", "1000"), "added 8 s ago");
+  assert.equal(describe("2", "7000"), "added 2 s ago");
+});

@@ -71,7 +71,10 @@ export function findDepartures(
   return [...departures.values()];
 }
 
-/** Describes departures: "a was shut down, and b stopped responding". */
+/**
+ * Describes the departures that one node has reported: "a was shut down, and c lost
+ * contact with b". The reporter may be the node that was cut off.
+ */
 export function describeDepartures(
   departures: readonly TimelineEvent[],
 ): string {
@@ -83,7 +86,7 @@ export function describeDepartures(
     ...left.length === 0 ? [] : [`${formatNodesWithVerb(left)} shut down`],
     ...failed.length === 0
       ? []
-      : [`${failed.join(" and ")} stopped responding`],
+      : [`${departures[0]!.node} lost contact with ${failed.join(" and ")}`],
   ].join(", and ");
 }
 

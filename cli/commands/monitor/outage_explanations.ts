@@ -1,5 +1,6 @@
 /** Finds the outages of nodes in the log events of the other nodes. */
 import { formatDuration } from "../../../core/text/units.ts";
+import { SECOND_MS } from "../../../core/timing/time.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import {
   MEMBER_GONE_MESSAGES,
@@ -38,7 +39,13 @@ export function explainOutages(
       hasReturnedEmpty(outage, timeline.events) ||
       !outage.reports.some((report) => explained.has(report))
     )
+    .filter((outage) => !(isBrief(outage) && isOneSided(outage, timeline)))
     .map((outage) => describeOutage(outage, timeline));
+}
+
+/** Reports whether an outage ended at once, as when a paused node resumes and times out. */
+function isBrief({ start, end }: Outage): boolean {
+  return end !== undefined && end.timeMs - start.timeMs < SECOND_MS;
 }
 
 function findOutages(events: readonly TimelineEvent[]): Outage[] {
@@ -159,8 +166,12 @@ function isOneSided(
   { node, start, end, reports }: Outage,
   { startedMs }: Pick<Timeline, "startedMs">,
 ): boolean {
-  // A node that is unreachable now may have kept running during a past outage.
-  const processMs = startedMs.get(node) ?? (end ? -Infinity : Infinity);
-  return processMs < start.timeMs - RESTART_DELAY_MS &&
+  // A node that is unreachable now, or started later, may have been running at the time.
+  const processMs = startedMs.get(node) ?? (end ? -Infinity : undefined);
+  const hasStartedLater = end !== undefined && processMs !== undefined &&
+    processMs > end.timeMs + GOSSIP_DELAY_MS;
+  const mayHaveRun = hasStartedLater ||
+    (processMs ?? Infinity) < start.timeMs - RESTART_DELAY_MS;
+  return mayHaveRun &&
     reports.every((report) => report.node === start.node);
 }

@@ -442,13 +442,13 @@ Deno.test("explain() reports an election that has no winner yet", () => {
     [[
       99_000,
       "b stood for election, and has not reported a leader since",
-      "a and c stopped responding",
+      "b lost contact with a and c",
     ]],
   );
   const otherSide = [105, "a", "member failed", { member: "b" }];
   assert.equal(
     explainLines([...outage, otherSide])[0].cause,
-    "a and c stopped responding",
+    "b lost contact with a and c",
   );
   const recovery = [110, "b", "leader changed", { leader: "a", term: 1 }];
   assert.deepEqual(
@@ -634,7 +634,7 @@ Deno.test("explain() lists a period without a leader after the leader and a foll
     [61, "b", "leader changed", { leader: "a", term: 2 }],
   ], { a: 60, b: -1 });
   assert.equal(period.incident, "the cluster had no leader for 50 s");
-  assert.match(period.cause, /^a was shut down, and c stopped responding/);
+  assert.match(period.cause, /^a was shut down, and b lost contact with c/);
 });
 
 Deno.test("explain() does not take the campaign of an isolated follower for a period without a leader", () => {
@@ -754,6 +754,16 @@ Deno.test("explain() does not trust one report about a node whose own log is una
     [40, "c", "member join", { member: "b" }],
   ], { a: -1, c: -1 });
   assert.equal(outage.incident, "c could not reach b for at least 29 s");
+});
+
+Deno.test("explain() does not take the report of a resumed node for an outage", () => {
+  const explainReport = (endS: number) =>
+    explainAfterFirstElection([
+      [11, "c", "member failed", { member: "b" }],
+      [endS, "c", "member join", { member: "b" }],
+    ], { a: -1, b: 100, c: -1 }).map(({ incident }) => incident);
+  assert.deepEqual(explainReport(11.1), []);
+  assert.deepEqual(explainReport(20), ["c could not reach b for at least 9 s"]);
 });
 
 Deno.test("explain() names a stall as the cause of an outage", () => {

@@ -165,7 +165,7 @@ Deno.test("restore URL --topic restores a topic into a running cluster", async (
       cursor: "c",
       offset: 0,
     });
-    assert.match(await fail(limited, `${restore} pay`), /incomplete/);
+    assert.match(await fail(limited, `${restore} pay`), /did not complete/);
     await run(limited, "topics delete blocker --yes");
     const err = await fail(
       limited,

@@ -505,7 +505,9 @@ async function restoreSelected(
     const readers = describeReaders(contents.sections, logs, name);
     if (readers.length === 0) continue;
     printNotice(
-      `${name} has the positions of ${formatNames(readers, readers.length)}`,
+      `${name} has the positions of ${
+        formatNames(readers, readers.length)
+      }. A reader repeats what it had processed but not committed`,
     );
   }
   if (report !== undefined) printLine(ACCESS_KEPT);

@@ -514,7 +514,9 @@ function findUnavailableNodes(
   const stalledNodes = [...new Set(stalls.map(({ node }) => node))];
   const description = [
     ...shutdowns.length === 0 ? [] : [describeDepartures(shutdowns)],
-    ...downNodes.length === 0 ? [] : [`${formatNodesWithVerb(downNodes)} down`],
+    ...downNodes.length === 0
+      ? []
+      : [`${formatNodesWithVerb(downNodes)} down or cut off`],
     ...stalledNodes.length === 0
       ? []
       : [`${stalledNodes.join(" and ")} stalled`],
@@ -634,7 +636,7 @@ function detectStall(
   const seconds = Number(stallEvent.fields["took_ms"]) / 1_000;
   return {
     cause:
-      `the process of ${previous.leader} stalled for ${seconds} s (paused, or starved of CPU)`,
+      `the process of ${previous.leader} stalled for at least ${seconds} s (paused, or starved of CPU)`,
     evidence: [stallEvent],
   };
 }

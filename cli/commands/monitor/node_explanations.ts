@@ -59,7 +59,7 @@ function describeStall(
   { node, message, fields }: TimelineEvent,
 ): Pick<Explanation, "incident" | "cause"> | undefined {
   if (message === LOG_MESSAGES.processStalled) {
-    const incident = `${node} stalled for ${
+    const incident = `${node} stalled for at least ${
       Number(fields["took_ms"]) / 1_000
     } s`;
     return {

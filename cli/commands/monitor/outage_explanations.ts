@@ -83,7 +83,8 @@ function findCause(
   if (stall !== undefined) {
     const duration = formatDuration(Number(stall.fields["took_ms"]));
     return {
-      cause: `its process stalled for ${duration} (paused, or starved of CPU)`,
+      cause:
+        `its process stalled for at least ${duration} (paused, or starved of CPU)`,
     };
   }
   const processMs = startedMs.get(node) ?? -Infinity;

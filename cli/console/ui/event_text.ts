@@ -110,7 +110,9 @@ const EVENT_FORMATTERS: Readonly<Record<string, Formatter>> = {
   [LOG_MESSAGES.slowSyncs]: ({ count }, node) =>
     `The disk of ${node} is slow: ${pluralize(Number(count), "slow sync")}`,
   [LOG_MESSAGES.processStalled]: ({ took_ms }, node) =>
-    `The process of ${node} stalled for ${formatDuration(Number(took_ms))}`,
+    `The process of ${node} stalled for at least ${
+      formatDuration(Number(took_ms))
+    }`,
   [LOG_MESSAGES.diskDegraded]: ({ reason }, node) =>
     `The disk of ${node} is degraded: ${reason}`,
   [LOG_MESSAGES.diskRecovered]: (_, node) =>

@@ -92,7 +92,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
     [
       "a stall that ends long after the election",
       [[349, "a", "the process stood still", { took_ms: 251_000 }]],
-      /^the process of a stalled for 251 s/,
+      /^the process of a stalled for at least 251 s/,
     ],
     [
       "an expired certificate",
@@ -173,7 +173,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [103, "a", "the process stood still", { took_ms: 8_000 }],
         [103, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
       ],
-      /^the process of a stalled for 8 s/,
+      /^the process of a stalled for at least 8 s/,
     ],
     [
       "a majority that was killed while a disk was slow",
@@ -181,7 +181,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
         [96.5, "a", "syncs of the log are slow", { last_ms: 700 }],
       ],
-      /^b and c were down: a had no majority/,
+      /^b and c were down or cut off: a had no majority/,
       { b: 98, c: 99 },
     ],
     [
@@ -191,7 +191,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [94, "a", "member failed", { member: "b" }],
         [95, "a", "member failed", { member: "c" }],
       ],
-      /^b and c were down: a had no majority/,
+      /^b and c were down or cut off: a had no majority/,
       { b: 99, c: 4_000 },
     ],
     [
@@ -209,7 +209,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
         [97, "a", "member failed", { member: "c" }],
       ],
-      /^a was running, but could not reach a majority \(c was down\)\. No log line/,
+      /^a was running, but could not reach a majority \(c was down or cut off\)\. No log line/,
       { c: 98 },
     ],
     [
@@ -366,7 +366,7 @@ Deno.test("explain() reports each stall without a leader change once", () => {
   assert.deepEqual(
     explanations.map(({ incident, cause }) => `${incident} as ${cause}`),
     [
-      "b stalled for 3 s as its process was paused or starved of CPU",
+      "b stalled for at least 3 s as its process was paused or starved of CPU",
       "writes on b were delayed as its disk is too slow: a sync took 2 s",
       "writes on b were delayed as its disk is too slow: a sync took 0.9 s",
     ],
@@ -773,7 +773,7 @@ Deno.test("explain() names a stall as the cause of an outage", () => {
     [39, "c", "the process stood still", { took_ms: 34_000 }],
     [40, "a", "member join", { member: "c" }],
   ], { a: -1, b: -1, c: -1 });
-  assert.match(outage.cause, /^its process stalled for 34 s/);
+  assert.match(outage.cause, /^its process stalled for at least 34 s/);
 });
 
 Deno.test("explain() lists the graceful stop of a follower", () => {

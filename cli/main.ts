@@ -53,6 +53,7 @@ import {
 } from "./options/subcommands.ts";
 import type { CommandTrace } from "./shared/command_trace.ts";
 import { addCommands, isCommandName } from "./commands.ts";
+import { resolveRelativeTimes } from "./shared/time_options.ts";
 
 /**
  * Commands that inspect other commands, and therefore need all of them loaded.
@@ -168,6 +169,7 @@ async function runCommand(
       await useLocalAgent(command, getEnv);
     });
     program.hook("preAction", (_, command) => beforeAction(command));
+    program.hook("preAction", () => client && resolveRelativeTimes(client));
     await program.parseAsync(argv, { from: "user" });
     return EXIT.ok;
   } catch (error) {

@@ -51,7 +51,7 @@ export function findWrongClocks<Node extends ReportingNode>(
 
 /**
  * Returns the time against which to compare the times that nodes report. It is the local
- * time `nowMs`, unless at least two nodes agree on another.
+ * time `nowMs`, unless at least two nodes agree on another, or the only node has one.
  */
 export function getClusterTimeMs(
   nodes: readonly ReportingNode[],
@@ -64,7 +64,9 @@ export function getClusterTimeMs(
     return nowMs;
   }
   const voteCount = readings.filter((it) => agree(it, reference)).length;
-  return voteCount > 1 ? nowMs + reference.aheadMs : nowMs;
+  return voteCount > 1 || nodes.length === 1
+    ? nowMs + reference.aheadMs
+    : nowMs;
 }
 
 /** Formats the difference between two clocks, such as "5 min ahead of". */

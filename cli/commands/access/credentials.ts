@@ -14,6 +14,7 @@ import {
   type ClientCommand,
   commandLineOnly,
   defineCommand,
+  readClientOptions,
   textOption,
   valueOption,
 } from "../../options/options.ts";
@@ -28,6 +29,7 @@ import {
 } from "./change.ts";
 import { formatValidity, listEntries, printListing } from "./entries.ts";
 import { readPassword } from "./password_input.ts";
+import { readClusterTimeMs } from "../../shared/cluster_time.ts";
 
 const NAME_HELP = "name of the user";
 const TOKEN_ID_PATTERN = /^[0-9a-f]{12}$/;
@@ -44,13 +46,16 @@ export function expiresOption() {
 }
 
 /** Returns a new token, and the entry that stores its hash. */
-export function newToken(
+export async function newToken(
+  command: ClientCommand,
   subject: string,
   lifetimeMs: number | undefined,
-): { token: string; entry: AccessInput } {
+): Promise<{ token: string; entry: AccessInput }> {
   const token = createToken();
   const expiry = lifetimeMs !== undefined &&
-    { untilMs: Date.now() + lifetimeMs };
+    {
+      untilMs: await readClusterTimeMs(readClientOptions(command)) + lifetimeMs,
+    };
   return {
     token,
     entry: { kind: "token", subject, hash: hashToken(token), ...expiry },
@@ -85,7 +90,7 @@ function createTokenCommand(): AnyCommand {
   }).argument("<name>", NAME_HELP).addOption(expiresOption()).action(
     async (subject, { expires }, command) => {
       await requireUser(command, subject);
-      const { token, entry } = newToken(subject, expires);
+      const { token, entry } = await newToken(command, subject, expires);
       await runChange(command, toChanges("create", [entry]), token);
     },
   );
@@ -99,20 +104,22 @@ function listTokensCommand(): AnyCommand {
     subject,
     _,
     command,
-  ) =>
+  ) => {
+    const items = await listEntries(command, { kinds: ["token"], subject });
+    const nowMs = await readClusterTimeMs(readClientOptions(command));
     printListing(command, {
       name: "tokens",
-      items: await listEntries(command, { kinds: ["token"], subject }),
+      items,
       columns: {
         ID: ({ id }) => id,
         USER: ({ subject }) => subject,
-        STATE: formatValidity,
+        STATE: (entry) => formatValidity(entry, nowMs),
         CREATOR: ({ createdBy }) => createdBy,
         "LAST USE": ({ lastUsedMs }) =>
           lastUsedMs === undefined ? "unknown" : formatLocalSeconds(lastUsedMs),
       },
-    })
-  );
+    });
+  });
 }
 
 function revokeTokenCommand(): AnyCommand {

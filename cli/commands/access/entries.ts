@@ -53,17 +53,20 @@ export async function readSnapshot<Kind extends AccessInfo["kind"]>(
   );
 }
 
-/** Formats an entry as one line. */
-export function formatEntry(entry: AccessInfo | Rule): string {
+/** Formats an entry as one line. Without `nowMs`, it calls no credential expired. */
+export function formatEntry(
+  entry: AccessInfo | Rule,
+  nowMs: number = -Infinity,
+): string {
   switch (entry.kind) {
     case "token":
       return `token ${entry.id}${
         entry.subject && ` of ${encodeName(entry.subject)}`
-      }, ${formatValidity(entry)}`;
+      }, ${formatValidity(entry, nowMs)}`;
     case "password":
       return `password of ${encodeName(entry.subject)} for ${entry.mechanism}`;
     case "certificate": {
-      const validity = formatValidity(entry);
+      const validity = formatValidity(entry, nowMs);
       return `certificate ${entry.keyId} of ${encodeName(entry.subject)}${
         validity && `, ${validity}`
       }`;
@@ -76,10 +79,11 @@ export function formatEntry(entry: AccessInfo | Rule): string {
 /** Describes whether a credential is valid, and until when. It is empty if that is unknown. */
 export function formatValidity(
   { isRevoked, untilMs }: InfoOf<"token" | "certificate">,
+  nowMs: number,
 ): string {
   if (isRevoked) return "revoked";
   if (untilMs === undefined) return "";
-  return `${untilMs <= Date.now() ? "expired" : "valid until"} ${
+  return `${untilMs <= nowMs ? "expired" : "valid until"} ${
     formatLocalSeconds(untilMs)
   }`;
 }

@@ -38,6 +38,7 @@ import {
   tokenCommand,
 } from "./credentials.ts";
 import { formatEntry, listEntries, printListing } from "./entries.ts";
+import { readClusterTimeMs } from "../../shared/cluster_time.ts";
 
 const NAME_HELP = "name of the user";
 
@@ -101,7 +102,7 @@ function createCommand(): AnyCommand {
         command.error("--expires applies only to a token");
       }
       const created = credential === "token"
-        ? newToken(subject, expires)
+        ? await newToken(command, subject, expires)
         : undefined;
       const entries: AccessInput[] = [
         ...toGrants(subject, options.grant),
@@ -149,6 +150,7 @@ function listCommand(): AnyCommand {
           "grant",
         ],
       });
+      const nowMs = await readClusterTimeMs(readClientOptions(command));
       const bySubject = Map.groupBy(entries, findSubject);
       const others = await listOtherSubjects(command, bySubject);
       const items = entries.filter((entry) => entry.kind === "user")
@@ -160,7 +162,11 @@ function listCommand(): AnyCommand {
               entry.kind === "membership" ? entry.role : []
             ),
             credentials: [
-              ...new Set(own.filter(isValidCredential).map(({ kind }) => kind)),
+              ...new Set(
+                own.filter((it) => isValidCredential(it, nowMs)).map((
+                  { kind },
+                ) => kind),
+              ),
             ],
           };
         });
@@ -230,8 +236,8 @@ async function listOtherSubjects(
     .sort((a, b) => a.subject < b.subject ? -1 : 1);
 }
 
-function isValidCredential(entry: AccessInfo): boolean {
-  if (entry.kind === "token" && entry.untilMs <= Date.now()) return false;
+function isValidCredential(entry: AccessInfo, nowMs: number): boolean {
+  if (entry.kind === "token" && entry.untilMs <= nowMs) return false;
   return "isRevoked" in entry ? !entry.isRevoked : entry.kind === "password";
 }
 
@@ -249,11 +255,12 @@ function showCommand(): AnyCommand {
         }: the cluster's state has no entry for this user`,
       );
     }
+    const nowMs = await readClusterTimeMs(readClientOptions(command));
     printListing(command, {
       name: "entries",
       items,
       columns: {
-        ENTRY: formatEntry,
+        ENTRY: (entry) => formatEntry(entry, nowMs),
         CREATOR: (entry) => "createdBy" in entry ? entry.createdBy : "",
       },
     });

@@ -100,6 +100,7 @@ import { checkPermissions } from "./check_permissions.ts";
 import { describeReaders } from "./restore_readers.ts";
 import { formatNames } from "../../text/names.ts";
 import { describePartialTopics } from "./partial_topics.ts";
+import { timeOption } from "../../shared/time_options.ts";
 
 const ARCHIVE_HEADING = "Options for an archive:";
 const ACCESS_KEPT =
@@ -155,10 +156,12 @@ function declareRestoreCommand() {
       "empty directory in which to create the first node of a new cluster",
       parseText,
     ))
-    .addOption(archiveOption(
-      "--to <time>",
-      "restore the state at this time, such as 2h (ago) or 2026-01-31T08:30:00Z (default: the latest; for a deleted --topic, right before the deletion)",
-      (text) => parseTime(text, Date.now()),
+    .addOption(commandLineOnly(
+      timeOption(
+        "--to <time>",
+        "restore the state at this time, such as 2h (ago) or 2026-01-31T08:30:00Z (default: the latest; for a deleted --topic, right before the deletion)",
+        parseTime,
+      ).helpGroup(ARCHIVE_HEADING),
     ))
     .addOption(
       archiveOption(

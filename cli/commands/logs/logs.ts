@@ -70,6 +70,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { isReplaced } from "../../options/former_commands.ts";
 import { toPartition } from "../../shared/partitions.ts";
+import { readClusterTimeMs } from "../../shared/cluster_time.ts";
 
 /** Creates the `proglog logs` command. */
 export function logsCommand(): AnyCommand {
@@ -99,10 +100,9 @@ function listCommand(): AnyCommand {
         (client) => Array.fromAsync(client.logs.list({ prefix })),
       );
       await warnIfFiltered(options, [toViewPermission("log", prefix)]);
-      if (options.json) printJson({ logs: logs.map(logToJson) });
-      else {formatLogTable(logs, Date.now(), outputWidth()).forEach(
-          printEscaped,
-        );}
+      if (options.json) return printJson({ logs: logs.map(logToJson) });
+      const nowMs = await readClusterTimeMs(options);
+      formatLogTable(logs, nowMs, outputWidth()).forEach(printEscaped);
     });
 }
 

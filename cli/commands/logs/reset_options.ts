@@ -9,11 +9,12 @@ import {
 import { commandLineOnly, valueOption } from "../../options/options.ts";
 import type { Parsed } from "../../text/units.ts";
 import { parseStartPosition } from "../records/consume.ts";
+import { timeOption } from "../../shared/time_options.ts";
 
 /** Declares --to and --by. */
 export function resetPositionOptions() {
   return new Command()
-    .addOption(commandLineOnly(valueOption(
+    .addOption(commandLineOnly(timeOption(
       "--to <position>",
       "new position in each partition: an offset, earliest, latest, -N for its last N records, or @TIME such as @1h or @2026-01-31",
       parsePosition,
@@ -36,8 +37,8 @@ export function readResetPosition(
   return to ?? command.error("--to or --by is required");
 }
 
-function parsePosition(text: string): Parsed<CursorPosition> {
-  if (!/^\+\d+$/.test(text)) return parseStartPosition(text);
+function parsePosition(text: string, nowMs: number): Parsed<CursorPosition> {
+  if (!/^\+\d+$/.test(text)) return parseStartPosition(text, nowMs);
   const message = `To move relative to the committed offset, use --by ${text}`;
   return { ok: false, message };
 }

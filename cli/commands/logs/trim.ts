@@ -22,7 +22,6 @@ import {
   type ClientOptions,
   defineCommand,
   readClientOptions,
-  valueOption,
 } from "../../options/options.ts";
 import {
   logOption,
@@ -42,6 +41,7 @@ import { printWithheldNotice } from "../../shared/withheld.ts";
 import { futureTimeError, parseTime } from "../../text/times.ts";
 import { type Parsed, parseWholeNumber } from "../../text/units.ts";
 import { isReplaced } from "../../options/former_commands.ts";
+import { timeOption } from "../../shared/time_options.ts";
 
 /** The result from one server, with the field names of the JSON output. */
 interface ServerTrimResult {
@@ -83,10 +83,11 @@ export function trimCommand(): AnyCommand {
 
 /** Creates the mandatory option --before. */
 export function beforeOption() {
-  return valueOption(
+  return timeOption(
     "--before <position>",
     "new start: latest (deletes all records and keeps the settings), a local time such as 7d (ago), 08:30, 2026-01-31 or ISO 8601, or an offset in one partition",
-    (text) => parseBefore(text, Date.now()),
+    // Either clock may be the wrong one, and the earlier time deletes less.
+    (text, nowMs) => parseBefore(text, Math.min(nowMs, Date.now())),
   ).makeOptionMandatory();
 }
 

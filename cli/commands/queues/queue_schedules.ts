@@ -15,6 +15,7 @@ import {
 } from "../../options/commander.ts";
 import {
   addClientOptions,
+  type ClientOptions,
   commandLineOnly,
   defineCommand,
   readClientOptions,
@@ -36,6 +37,7 @@ import {
   formatTimeAndDistance,
   formatValueCell,
 } from "./queue_jobs.ts";
+import { readClusterTimeMs } from "../../shared/cluster_time.ts";
 
 /** Creates the `queues schedule` command. */
 export function scheduleCommand(): AnyCommand {
@@ -86,7 +88,7 @@ export function scheduleCommand(): AnyCommand {
         if (id === undefined) {
           const schedules = await queues.schedules(topic);
           await warnOfIncompleteRestores(client, { name: topic });
-          return printSchedules(schedules, options);
+          return await printSchedules(schedules, options);
         }
         if (isRun) {
           const jobId = await queues.runSchedule(topic, id);
@@ -123,8 +125,9 @@ export function scheduleCommand(): AnyCommand {
         if (options.json) {
           return printJson(toPlainJson({ topic, id, ...change }));
         }
+        const nowMs = await readClusterTimeMs(options);
         printEscaped(
-          `schedule ${id} of topic ${topic}: ${formatChange(change)}`,
+          `schedule ${id} of topic ${topic}: ${formatChange(change, nowMs)}`,
         );
       });
     },
@@ -147,12 +150,15 @@ async function findSchedule(
 }
 
 /** Describes the result of a request. That of a deletion has no next run. */
-function formatChange(change: ScheduleChange | { changed: boolean }): string {
+function formatChange(
+  change: ScheduleChange | { changed: boolean },
+  nowMs: number,
+): string {
   if (!("nextMs" in change)) {
     return change.changed ? "deleted" : "does not exist";
   }
   const outcome = change.changed ? "set" : "unchanged";
-  return `${outcome}; next run: ${formatRun(change.nextMs)}`;
+  return `${outcome}; next run: ${formatRun(change.nextMs, nowMs)}`;
 }
 
 function scheduleOptions() {
@@ -177,11 +183,11 @@ function scheduleOptions() {
     .option("--delete", "delete the schedule; its jobs stay");
 }
 
-function printSchedules(
+async function printSchedules(
   schedules: readonly ScheduleInfo[],
-  { json }: { readonly json: boolean },
-): void {
-  if (json) {
+  options: ClientOptions,
+): Promise<void> {
+  if (options.json) {
     const items = schedules.map(({ value, key, ...info }) => ({
       ...info,
       ...bytesToJson("value", value),
@@ -198,20 +204,22 @@ function printSchedules(
     "AUTHOR",
     "DATA",
   ];
-  formatTable([headings, ...schedules.map(toRow)]).forEach(printEscaped);
+  const nowMs = await readClusterTimeMs(options);
+  const rows = schedules.map((info) => toRow(info, nowMs));
+  formatTable([headings, ...rows]).forEach(printEscaped);
 }
 
-function toRow(info: ScheduleInfo): string[] {
+function toRow(info: ScheduleInfo, nowMs: number): string[] {
   const { id, cron, timeZone = "UTC", everyMs = 0, error } = info;
   return [
     id,
     cron ? `${cron} (${timeZone})` : `every ${formatInterval(everyMs)}`,
-    info.lastMs ? formatPastTime(info.lastMs, Date.now()) : "never",
-    `${formatRun(info.nextMs)}${error ? `: ${error}` : ""}`,
+    info.lastMs ? formatPastTime(info.lastMs, nowMs) : "never",
+    `${formatRun(info.nextMs, nowMs)}${error ? `: ${error}` : ""}`,
     info.author ?? "-",
   ].map(escapeInvisible).concat(formatValueCell(info.value) || "-");
 }
 
-function formatRun(timeMs: number | undefined): string {
-  return timeMs ? formatTimeAndDistance(timeMs, Date.now()) : "never";
+function formatRun(timeMs: number | undefined, nowMs: number): string {
+  return timeMs ? formatTimeAndDistance(timeMs, nowMs) : "never";
 }

@@ -64,6 +64,10 @@ import { parseDurationMs, parseWholeNumber } from "../../text/units.ts";
 import { getPlace } from "../../shared/queue_names.ts";
 import { isOneOfSeveral } from "../../shared/partitions.ts";
 import { describePartition } from "../../../core/text/vocabulary.ts";
+import {
+  readClusterSkewMs,
+  readClusterTimeMs,
+} from "../../shared/cluster_time.ts";
 
 const LIMIT_DEFAULT = 100;
 /** Maximum time for which one request waits for a job. */
@@ -219,7 +223,8 @@ function showCommand(): AnyCommand {
           printJson({ log: info.log, queue, ...jobToJson(job) });
         } else {
           const log = await tryDescribeLog(client, info.log);
-          formatJobDetails(job, info, Date.now(), log).forEach(printEscaped);
+          const nowMs = await readClusterTimeMs(options);
+          formatJobDetails(job, info, nowMs, log).forEach(printEscaped);
         }
         if (wait !== undefined) throwUnlessSucceeded(job);
       });
@@ -316,6 +321,7 @@ interface JobQuery {
 async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
   const selection = readSelection(command);
   const options = readClientOptions(command);
+  const skewMs = options.json ? 0 : await readClusterSkewMs(options);
   await withClient(options, async (client) => {
     for (const info of await resolveQueues(client, selection)) {
       const place = getPlace(info);
@@ -329,7 +335,7 @@ async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
       const partition = isTable
         ? await tryDescribeLog(client, info.log)
         : undefined;
-      printJobs(listing, { ...options, ...query, partition });
+      printJobs(listing, { ...options, ...query, partition, skewMs });
     }
   });
 }
@@ -358,7 +364,8 @@ async function listJobs(
 
 function printJobs(
   { log, queue, jobs, isTruncated, unwritten }: Listing,
-  { json, emptyMessage, partition }: {
+  { json, emptyMessage, partition, skewMs }: {
+    readonly skewMs: number;
     readonly partition: LogInfo | undefined;
     readonly json: boolean;
     readonly emptyMessage: string;
@@ -377,9 +384,8 @@ function printJobs(
   if (unwritten) printEscaped(describeUnwrittenLetters(unwritten));
   else if (jobs.length === 0) printEscaped(emptyMessage);
   if (jobs.length === 0) return;
-  for (
-    const line of formatJobTable(jobs, Date.now(), outputWidth(), partition)
-  ) {
+  const nowMs = Date.now() + skewMs;
+  for (const line of formatJobTable(jobs, nowMs, outputWidth(), partition)) {
     printEscaped(line);
   }
   if (isTruncated) {

@@ -67,6 +67,7 @@ import {
 } from "./record_printer.ts";
 import { futureTimeError, parseTime } from "../../text/times.ts";
 import { type Parsed, parseText, parseWholeNumber } from "../../text/units.ts";
+import { timeOption } from "../../shared/time_options.ts";
 
 type StartPosition = Required<Pick<ConsumeRange, "start" | "offset">>;
 
@@ -112,24 +113,24 @@ function declareConsumeCommand() {
       ),
     )
     .addOption(
-      valueOption(
+      timeOption(
         "-o, --offset <position>",
         "where to start: an offset, earliest, latest, -N for the last N records, or @TIME as in --since",
         parseStartPosition,
       ).default({ start: "earliest", offset: 0 }, "earliest"),
     )
     .addOption(
-      valueOption(
+      timeOption(
         "--since <time>",
         "start at the first record appended at or after this local time: 1h (ago), 08:30, 2026-01-31, or ISO 8601",
-        (text) => parseSince(text),
+        parseSince,
       ).conflicts(["offset", "cursor"]),
     )
     .addOption(
-      valueOption(
+      timeOption(
         "--until <time>",
         "stop after the last record appended at or before this time",
-        parseUntil,
+        parseTime,
       ).conflicts("cursor"),
     )
     .addOption(
@@ -333,6 +334,7 @@ async function consume(command: ConsumeCommand): Promise<void> {
       const limit = await findTimeLimit(client, topic ?? log, {
         sinceMs: from.start === "time" ? Number(from.offset) : undefined,
         untilMs: options.until,
+        connection,
       });
       const printer = createPrinter(command, limit);
       const translation = translate === undefined
@@ -375,8 +377,14 @@ interface PrintTask {
 
 async function printLog(
   client: ProglogClient,
-  { options: { log, key, until }, range, printer, translation, progress }:
-    PrintTask,
+  {
+    options: { log, key, until },
+    limit,
+    range,
+    printer,
+    translation,
+    progress,
+  }: PrintTask,
 ): Promise<void> {
   const logRange = {
     ...range,
@@ -387,7 +395,7 @@ async function printLog(
     ...(key !== undefined && until === undefined && { key }),
   };
   const batches = range.follow && until !== undefined
-    ? followLogUntil(client, logRange, until)
+    ? followLogUntil(client, logRange, until - limit.skewMs)
     : client.consume(logRange);
   for await (const batch of batches) {
     const printedBefore = printer.printedCount;
@@ -406,12 +414,11 @@ async function printTopic(
   const { partition: partitions, until } = options;
   const topicRange = { ...range, ...(partitions && { partitions }) };
   const allPages = range.follow && until !== undefined
-    ? followTopicUntil(topic, topicRange, until)
+    ? followTopicUntil(topic, topicRange, until - limit.skewMs)
     : topic.pages(topicRange);
-  const { untilMs } = limit;
-  const pages = untilMs === Infinity
+  const pages = limit.untilMs === Infinity
     ? allPages
-    : takeUntil(allPages, { topic, range: topicRange, untilMs });
+    : takeUntil(allPages, { topic, range: topicRange, limit });
   for await (const page of pages) {
     const printedBefore = printer.printedCount;
     const isFinished = translation
@@ -445,8 +452,6 @@ function parseHeaderFilter(text: string): Parsed<HeaderFilter> {
   return { ok: true, value: { name, ...rest.length > 0 && { value } } };
 }
 
-const parseUntil = (text: string) => parseTime(text, Date.now());
-
 /**
  * How far in the future a start time may be, to allow for clock skew between
  * machines.
@@ -467,7 +472,10 @@ export function parseSince(
 /**
  * Parses a start position: an offset, "earliest", "latest", "-N" or "@TIME".
  */
-export function parseStartPosition(text: string): Parsed<StartPosition> {
+export function parseStartPosition(
+  text: string,
+  nowMs = Date.now(),
+): Parsed<StartPosition> {
   if (text === "earliest" || text === "latest") {
     return { ok: true, value: { start: text, offset: 0 } };
   }
@@ -478,7 +486,7 @@ export function parseStartPosition(text: string): Parsed<StartPosition> {
   const message =
     `Invalid offset "${text}": use a number, earliest, latest, -10, or a time such as @1h or @2026-01-31T08:00`;
   if (!/^@|^\d{4}-/.test(text)) return { ok: false, message };
-  const time = parseSince(text.replace(/^@/, ""), Date.now(), message);
+  const time = parseSince(text.replace(/^@/, ""), nowMs, message);
   return time.ok
     ? { ok: true, value: { start: "time", offset: time.value } }
     : time;

@@ -26,7 +26,7 @@ type Read<T> = (
   options: Pick<TopicRange, "follow" | "signal" | "onStart">,
 ) => AsyncGenerator<T, void>;
 
-/** Yields the batches of a log, at least up to the append time `untilMs`. */
+/** Yields the batches of a log, at least until the local clock reaches `untilMs`. */
 export async function* followLogUntil(
   client: ProglogClient,
   range: ConsumeRange & WaitOptions,
@@ -56,7 +56,7 @@ export async function* followLogUntil(
   }
 }
 
-/** Yields the pages of a topic, at least up to the append time `untilMs`. */
+/** Yields the pages of a topic, at least until the local clock reaches `untilMs`. */
 export async function* followTopicUntil(
   topic: TopicClient,
   range: TopicRange & WaitOptions,

@@ -13,6 +13,7 @@ import {
   type CommandWith,
   Option,
   type OptionsOf,
+  setOption,
 } from "../../options/commander.ts";
 import { readBytes } from "../../../net/os/files.ts";
 import { onSignal } from "../../../net/os/process.ts";
@@ -60,6 +61,7 @@ import { JsonRecordParser } from "./record_json.ts";
 import { checkValueIsNoTarget, warnOfUnusedInput } from "./unused_input.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 import { ImportProducer } from "./import_producer.ts";
+import { readClusterSkewMs } from "../../shared/cluster_time.ts";
 
 const BATCH_COUNT_DEFAULT = 1_000;
 const utf8 = new TextEncoder();
@@ -193,6 +195,14 @@ async function produce(
     command.error("--replace requires --job-id or --job-id-field");
   }
   warnOfUnusedInput(command, values);
+  if (options.delay && !addsJobs) {
+    // The header of a record holds a due time, which the leader compares with its clock.
+    const skewMs = await readClusterSkewMs(readClientOptions(command));
+    setOption(command, "delay", {
+      value: options.delay + skewMs,
+      source: "cli",
+    });
+  }
   if (options.idempotencyKey !== undefined) {
     if (options.partition !== undefined) await usePartitionLog(command);
     return await withTargetClient(

@@ -8,7 +8,7 @@ import type { AppendTimes, ConsumeBatch } from "../../../net/client/mod.ts";
 import { escapeJson, writeOut } from "../../terminal/output.ts";
 import { type RecordFormatter, TOMBSTONE_TEXT } from "./record_format.ts";
 import { recordToJson } from "./record_json.ts";
-import { isBeyond } from "./time_limit.ts";
+import { isBeyond, type TimeLimit } from "./time_limit.ts";
 
 /** Encoded records of a log, or of one partition of a topic. */
 export interface PrintableBatch extends Omit<ConsumeBatch, "nextOffset"> {
@@ -36,6 +36,8 @@ export interface PrintOptions {
   readonly untilMs: number;
   /** The latest timestamp to print. If it is finite, records without one are omitted. */
   readonly timestampMaxMs?: number;
+  /** How far the cluster's clock is ahead of the local clock. */
+  readonly skewMs?: number;
 }
 
 const NEWLINE = 10;
@@ -46,7 +48,7 @@ export class Printer {
   readonly #format: PrintOptions["format"];
   readonly #key: Uint8Array | undefined;
   readonly #headers: readonly HeaderFilter[] | undefined;
-  readonly #untilMs: number;
+  readonly #limit: Pick<TimeLimit, "untilMs" | "skewMs">;
   readonly #timestampMaxMs: number;
   #remainingCount: number;
   #printedCount = 0;
@@ -57,7 +59,7 @@ export class Printer {
     this.#key = key;
     this.#headers = headers;
     this.#remainingCount = countMax;
-    this.#untilMs = untilMs;
+    this.#limit = { untilMs, skewMs: options.skewMs ?? 0 };
     this.#timestampMaxMs = options.timestampMaxMs ?? Infinity;
   }
 
@@ -72,7 +74,7 @@ export class Printer {
    */
   get appendTimes(): AppendTimes {
     const printsTime = this.#format !== "lines" && this.#format !== "raw";
-    return printsTime || this.#untilMs < Infinity ? "all" : "first";
+    return printsTime || this.#limit.untilMs < Infinity ? "all" : "first";
   }
 
   /** Whether values are printed without separators. */
@@ -83,7 +85,7 @@ export class Printer {
   /** Reports whether the count limit is reached, or a batch is beyond the time limit. */
   isFinishedAt({ count, appendTimeMs }: PrintableBatch): boolean {
     return this.#remainingCount === 0 ||
-      (count > 0 && isBeyond(appendTimeMs, this.#untilMs));
+      (count > 0 && isBeyond(appendTimeMs, this.#limit));
   }
 
   /** Reports whether `print` would print the first record of a batch. */

@@ -14,6 +14,8 @@ import type {
   TopicRange,
 } from "../../../net/client/mod.ts";
 import type { TopicBatch } from "../../../net/client/topic_reader.ts";
+import type { ClientOptions } from "../../options/options.ts";
+import { measureClusterSkewMs } from "../../shared/cluster_time.ts";
 import { describeLogName } from "../../shared/partitions.ts";
 import { printNotice } from "../../terminal/output.ts";
 
@@ -23,30 +25,38 @@ export interface TimeLimit {
   readonly untilMs: number;
   /** The limit on timestamps. They have no order, so a later record ends nothing. */
   readonly timestampMaxMs: number;
+  /** How far the cluster's clock is ahead of the local clock. */
+  readonly skewMs: number;
 }
 
 /** The limit of a read without `--until`. */
 export const NO_TIME_LIMIT: TimeLimit = {
   untilMs: Infinity,
   timestampMaxMs: Infinity,
+  skewMs: 0,
 };
 
-/** How far an append time may be ahead of the local clock. A later one is wrong. */
+/** How far an append time may be ahead of the cluster's clock. A later one is wrong. */
 const FUTURE_MAX_MS = HOUR_MS;
 
 /**
  * Reports whether an append time is after a limit. A time in the future is not, because
  * the record was appended before the next one that has a correct time.
  */
-export function isBeyond(appendTimeMs: number, untilMs: number): boolean {
-  return appendTimeMs > untilMs && appendTimeMs <= Date.now() + FUTURE_MAX_MS;
+export function isBeyond(
+  appendTimeMs: number,
+  { untilMs, skewMs }: Pick<TimeLimit, "untilMs" | "skewMs">,
+): boolean {
+  return appendTimeMs > untilMs &&
+    appendTimeMs <= Date.now() + skewMs + FUTURE_MAX_MS;
 }
 
 /** Resolves to the limit of a read. It prints a notice if a time precedes the topic's restore. */
 export async function findTimeLimit(
   client: ProglogClient,
   log: string,
-  { sinceMs = Infinity, untilMs = Infinity }: {
+  { sinceMs = Infinity, untilMs = Infinity, connection }: {
+    readonly connection: ClientOptions;
     readonly sinceMs: number | undefined;
     readonly untilMs: number | undefined;
   },
@@ -61,9 +71,12 @@ export async function findTimeLimit(
       }, so earlier times are compared with the timestamps of its records, not with their append times`,
     );
   }
+  const skewMs = untilMs < Infinity
+    ? await measureClusterSkewMs(connection)
+    : 0;
   return untilMs < (restoredMs ?? -Infinity)
-    ? { ...NO_TIME_LIMIT, timestampMaxMs: untilMs }
-    : { ...NO_TIME_LIMIT, untilMs };
+    ? { ...NO_TIME_LIMIT, timestampMaxMs: untilMs, skewMs }
+    : { ...NO_TIME_LIMIT, untilMs, skewMs };
 }
 
 /** Resolves to the time at which a log was restored, if that is after `timeMs`. */
@@ -94,10 +107,10 @@ async function findRestoreTime(
  */
 export async function* takeUntil(
   pages: AsyncIterable<TopicBatch[]>,
-  { topic, range, untilMs }: {
+  { topic, range, limit }: {
     readonly topic: TopicClient;
     readonly range: TopicRange;
-    readonly untilMs: number;
+    readonly limit: TimeLimit;
   },
 ): AsyncGenerator<TopicBatch[], void> {
   const positions = new Map<number, number>();
@@ -106,11 +119,11 @@ export async function* takeUntil(
   for await (const page of pages) {
     yield page.filter((batch) => {
       positions.set(batch.partition, offsetAfter(batch));
-      if (isBeyond(batch.appendTimeMs, untilMs)) ended.add(batch.partition);
+      if (isBeyond(batch.appendTimeMs, limit)) ended.add(batch.partition);
       return !ended.has(batch.partition);
     });
     if (ended.size === 0) continue;
-    pending ??= await findPending(topic, range, untilMs);
+    pending ??= await findPending(topic, range, limit.untilMs);
     pending = pending.filter(({ partition, startOffset, endOffset }) =>
       !ended.has(partition) &&
       (positions.get(partition) ?? startOffset) < endOffset

@@ -14,7 +14,10 @@ import {
   textOption,
   valueOption,
 } from "../../options/options.ts";
-import { takeClusterSnapshot } from "../../shared/cluster_snapshot.ts";
+import {
+  type ClusterSnapshot,
+  takeClusterSnapshot,
+} from "../../shared/cluster_snapshot.ts";
 import { previewLevelRaise, withClient } from "../../shared/connection.ts";
 import {
   addDryRunOption,
@@ -31,6 +34,7 @@ import {
 import { parseDurationMs } from "../../text/units.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
 import { formatSettings, requireClusterStorage } from "./storage_status.ts";
+import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
 
 /** Creates the `proglog backup enable` command. */
 export function enableCommand(): AnyCommand {
@@ -149,7 +153,7 @@ async function previewSettings(
   const storage = requireClusterStorage(snapshot);
   previewLevelRaise(snapshot, [FEATURES.packs]);
   const settings = { ...storage.settings, ...change };
-  const lostHistory = findLostHistory(storage, change);
+  const lostHistory = findLostHistory(snapshot, change);
   if (options.json) {
     return printJson(toPlainJson({ ...settings, lostHistory, done: false }));
   }
@@ -163,19 +167,20 @@ async function describeLostHistory(
   change: Partial<StorageSettings>,
 ): Promise<string[]> {
   if (change.archiveKeepMs === undefined) return [];
-  const storage = requireClusterStorage(await takeClusterSnapshot(options));
-  const lostHistory = findLostHistory(storage, change);
+  const snapshot = await takeClusterSnapshot(options);
+  const lostHistory = findLostHistory(snapshot, change);
   return lostHistory === undefined
     ? []
     : [formatLostHistory(lostHistory), "Change --archive-keep?"];
 }
 
 function findLostHistory(
-  { backup }: ReturnType<typeof requireClusterStorage>,
+  snapshot: ClusterSnapshot,
   { archiveKeepMs = Infinity }: Partial<StorageSettings>,
 ): LostHistory | undefined {
+  const { backup } = requireClusterStorage(snapshot);
   const fromMs = Number(backup?.restorableFromMs ?? 0);
-  const toMs = Date.now() - archiveKeepMs;
+  const toMs = getClusterTimeMs(snapshot.nodes, Date.now()) - archiveKeepMs;
   return fromMs > 0 && fromMs < toMs ? { fromMs, toMs } : undefined;
 }
 

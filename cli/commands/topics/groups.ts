@@ -63,6 +63,7 @@ import {
   type ReaderFilter,
 } from "./readers.ts";
 import { formatConfigs } from "./topic_output.ts";
+import { readClusterTimeMs } from "../../shared/cluster_time.ts";
 
 /** Creates the `proglog groups` command. */
 export function groupsCommand(): AnyCommand {
@@ -112,7 +113,10 @@ function listCommand(): AnyCommand {
         const others = { cursors: list("cursor"), queues: list("queue") };
         return printJson({ groups: list(undefined), ...others });
       }
-      const view = { nowMs: Date.now(), width: outputWidth() };
+      const view = {
+        nowMs: await readClusterTimeMs(options),
+        width: outputWidth(),
+      };
       formatGroupTable(readers, view).forEach(printEscaped);
     });
 }
@@ -134,7 +138,10 @@ function describeCommand(): AnyCommand {
       printNotice("--topic has no effect on a consumer group");
     }
     if (options.json) return printJson(toJson(group));
-    const view = { nowMs: Date.now(), width: outputWidth() };
+    const view = {
+      nowMs: await readClusterTimeMs(options),
+      width: outputWidth(),
+    };
     formatGroupDetails(group, view).forEach(printEscaped);
   });
 }

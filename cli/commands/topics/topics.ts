@@ -73,6 +73,7 @@ import {
   topicSettingOptions,
   toTopicChanges,
 } from "./topic_settings.ts";
+import { readClusterTimeMs } from "../../shared/cluster_time.ts";
 
 const GROWTH_EFFECT =
   "existing records do not move, so new records of a key may go to another partition";
@@ -111,7 +112,10 @@ function listCommand(): AnyCommand {
     });
     await warnIfFiltered(options, [toViewPermission("log", prefix)]);
     if (options.json) return printJson({ topics: topics.map(topicToJson) });
-    const view = { nowMs: Date.now(), width: outputWidth() };
+    const view = {
+      nowMs: await readClusterTimeMs(options),
+      width: outputWidth(),
+    };
     formatTopicTable(topics, view).forEach(printEscaped);
   });
 }
@@ -202,7 +206,10 @@ function describeCommand(): AnyCommand {
           partitions: topic.partitions.map(partitionToJson),
         });
       }
-      const view = { nowMs: Date.now(), width: outputWidth() };
+      const view = {
+        nowMs: await readClusterTimeMs(options),
+        width: outputWidth(),
+      };
       formatTopicDetails({ ...topic, labels, paused }, view)
         .forEach(printEscaped);
     });

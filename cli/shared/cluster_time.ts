@@ -1,0 +1,62 @@
+/**
+ * Finds the time of a cluster, so that ages and relative times do not depend on the
+ * clock of the machine that runs a command.
+ */
+import { isProglogError } from "../../core/errors.ts";
+import type { ClientOptions } from "../options/options.ts";
+import { printNotice } from "../terminal/output.ts";
+import { takeClusterSnapshot } from "./cluster_snapshot.ts";
+import { withClient } from "./connection.ts";
+import { listMissingGrants, toViewPermission } from "./filtered_listing.ts";
+import { formatSkew, getClusterTimeMs } from "./wrong_clocks.ts";
+
+const TIMEOUT_MS = 2_000;
+
+/** Resolves to the current time of the cluster. See `readClusterSkewMs`. */
+export async function readClusterTimeMs(
+  options: ClientOptions,
+): Promise<number> {
+  const skewMs = await readClusterSkewMs(options);
+  return Date.now() + skewMs;
+}
+
+/** Like `measureClusterSkewMs`, but prints a warning if the clocks differ. */
+export async function readClusterSkewMs(
+  options: ClientOptions,
+): Promise<number> {
+  const skewMs = await measureClusterSkewMs(options);
+  if (skewMs !== 0) {
+    printNotice(
+      `warning: this machine's clock is ${formatSkew(-skewMs)} the cluster's`,
+    );
+  }
+  return skewMs;
+}
+
+/**
+ * Resolves to how far the cluster's clock is ahead of the local clock. It is 0 if the
+ * clocks agree within a minute, if the user may not see the status, or if the cluster
+ * does not respond in time.
+ */
+export async function measureClusterSkewMs(
+  clientOptions: ClientOptions,
+): Promise<number> {
+  const timeoutMs = Math.min(clientOptions.timeoutMs, TIMEOUT_MS);
+  const options = { ...clientOptions, timeoutMs, isQuiet: true };
+  // A denied request for the status would appear in the audit log.
+  const missing = await listMissingGrants(options, [toViewPermission("log")]);
+  if (missing.length > 0) return 0;
+  try {
+    const status = await withClient(options, (client) => client.status());
+    if (getSkewMs([{ status }]) === 0) return 0;
+    return getSkewMs((await takeClusterSnapshot(options)).nodes);
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return 0;
+  }
+}
+
+function getSkewMs(nodes: Parameters<typeof getClusterTimeMs>[0]): number {
+  const nowMs = Date.now();
+  return getClusterTimeMs(nodes, nowMs) - nowMs;
+}

@@ -1,0 +1,56 @@
+/**
+ * Declares the options that accept a relative time, such as "1h". They are parsed with
+ * the local clock first, and again before the action if the cluster has another time.
+ */
+import { DAY_MS } from "../../core/timing/time.ts";
+import type { Parsed } from "../text/units.ts";
+import { Option } from "../options/commander.ts";
+import {
+  type ClientCommand,
+  readClientOptions,
+  unwrapParsed,
+} from "../options/options.ts";
+
+/** An option whose value may depend on the current time. */
+class TimeOption<Flags extends string> extends Option<Flags> {
+  /** Parses the argument again. It is set if the argument is a relative time. */
+  parseAt: ((nowMs: number) => Parsed<unknown>) | undefined;
+}
+
+/** Like `valueOption`, but `parse` also receives the current time. */
+export function timeOption<Flags extends string, T>(
+  flags: Flags,
+  description: string,
+  parse: (text: string, nowMs: number) => Parsed<T>,
+) {
+  const option = new TimeOption(flags, description);
+  return option.argParser((text) => {
+    const nowMs = Date.now();
+    const parsed = parse(text, nowMs);
+    const earlier = parse(text, nowMs - DAY_MS);
+    const isRelative = earlier.ok &&
+      JSON.stringify(earlier) !== JSON.stringify(parsed);
+    option.parseAt = isRelative ? (nowMs) => parse(text, nowMs) : undefined;
+    return unwrapParsed(parsed);
+  });
+}
+
+/** Makes the relative times of a command count from the time of the cluster. */
+export async function resolveRelativeTimes(
+  command: ClientCommand,
+): Promise<void> {
+  const options = command.options.filter((it) => it instanceof TimeOption)
+    .filter(({ parseAt }) => parseAt !== undefined);
+  if (options.length === 0) return;
+  // Most commands need none of these modules, which would slow their start.
+  const { readClusterSkewMs } = await import("./cluster_time.ts");
+  const skewMs = await readClusterSkewMs(readClientOptions(command));
+  if (skewMs === 0) return;
+  for (const option of options) {
+    const parsed = option.parseAt!(Date.now() + skewMs);
+    if (!parsed.ok) return command.error(`${option.long}: ${parsed.message}`);
+    const name = option.attributeName();
+    const source = command.getOptionValueSource(name) ?? "cli";
+    command.setOptionValueWithSource(name, parsed.value, source);
+  }
+}

@@ -1,0 +1,75 @@
+/** Tests the commands on a machine whose clock differs from that of the cluster. */
+import assert from "node:assert/strict";
+import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
+import { TestCluster } from "../support/cluster.ts";
+import { withSecureCluster } from "../support/secure_cluster.ts";
+import { skewLocalClock } from "../support/local_clock.ts";
+
+/** Runs a command line that must succeed, and returns its stdout. */
+async function run(cluster: TestCluster, line: string): Promise<string> {
+  const { code, out, err } = await cluster.run(line.split(" "));
+  assert.equal(code, 0, err);
+  return out;
+}
+
+Deno.test("topics trim keeps recent records if the local clock is ahead", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("pay", "a");
+  using _ = skewLocalClock(7 * DAY_MS);
+  const { code, err } = await cluster.run(
+    "topics trim pay --before 7d --yes".split(" "),
+  );
+  assert.equal(code, 0, err);
+  assert.deepEqual(await cluster.values("pay"), ["a"]);
+  assert.match(err, /this machine's clock is 7 d ahead of the cluster's/);
+});
+
+Deno.test("relative times count from the clock of the cluster", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("pay", "a");
+  for (const aheadMs of [2 * HOUR_MS, -2 * HOUR_MS]) {
+    using _ = skewLocalClock(aheadMs);
+    assert.equal(await run(cluster, "consume -t pay --since 1h"), "a\n");
+    assert.equal(await run(cluster, "consume -t pay -o @1h"), "a\n");
+    assert.equal(await run(cluster, "consume -t pay --until 10m"), "");
+    assert.equal(await run(cluster, "consume -t pay --until 10m -f"), "");
+    await run(cluster, "groups reset bill -t pay --to latest --yes");
+    await run(cluster, "groups reset bill -t pay --to @1h --yes");
+    assert.match(await run(cluster, "groups"), /^bill +group .* 0 +1 /m);
+  }
+});
+
+Deno.test("ages and delays count from the clock of the cluster", async () => {
+  await using cluster = await TestCluster.start();
+  await run(cluster, "queues set mail");
+  for (const aheadMs of [45 * DAY_MS, -45 * DAY_MS]) {
+    using _ = skewLocalClock(aheadMs);
+    await run(cluster, "produce -t mail --delay 10m a");
+    const expected = [
+      ["topics", /^mail .* \d+ s ago$/m],
+      ["topics describe mail", / \d+ s ago/],
+      ["queues jobs mail", /due in (9|10) min/],
+      ["queues show mail 0", /\(in (9|10) min\)/],
+      ["queues schedule mail s --every 10s", /\((in \d+ s|\d s ago)\)/],
+      ["queues schedule mail", /\((in \d+ s|\d s ago)\)/],
+    ] as const;
+    for (const [line, pattern] of expected) {
+      const out = await run(cluster, line);
+      assert.match(out, pattern, `${line}: ${out}`);
+      assert.doesNotMatch(out, /\b4\d d\b/, `${line}: ${out}`);
+    }
+  }
+});
+
+Deno.test("the lifetime of a token counts from the clock of the cluster", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("users create shop --expires 1h", /^proglog_/);
+    {
+      using _ = skewLocalClock(-2 * HOUR_MS);
+      await expect("users token create shop --expires 1h", /^proglog_/);
+    }
+    using _ = skewLocalClock(2 * HOUR_MS);
+    await expect("users token list shop", /valid until[^]*valid until/);
+    await expect("users show shop", /valid until[^]*valid until/);
+    await expect("users list", /^shop .* token/m);
+  }));

@@ -256,6 +256,9 @@ export const JOB_ID_TTL_MS = 24 * HOUR_MS;
 export const JOB_ID_BYTES_MAX = 255;
 /** Maximum delay of a job that is added with an ID: 100 years. */
 export const JOB_DELAY_MAX_MS = 36_525 * 24 * HOUR_MS;
+
+/** Maximum backoff of a failed job, unless its queue's first delay is longer. */
+export const JOB_BACKOFF_MAX_MS = 3_600_000;
 /** Maximum size of a job's result. */
 export const JOB_RESULT_BYTES_MAX = 256 * 1024;
 /** Maximum number of schedules of a topic. */

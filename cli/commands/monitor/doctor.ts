@@ -52,6 +52,7 @@ import {
   readClientOptions,
 } from "../../options/options.ts";
 import { EXIT, ExitError, printJson } from "../../terminal/output.ts";
+import { checkLateJobs } from "./late_jobs.ts";
 import { checkQueues } from "./queue_health.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { checkStockGrpcClient } from "./grpc_check.ts";
@@ -228,6 +229,7 @@ async function checkCluster(
         ...healthDiagnoses,
         ...nodeDiagnoses,
         ...queueDiagnoses,
+        ...await checkLateJobs(queues.listed ?? [], snapshot, options),
         ...listTables(snapshot.nodes).flatMap(checkQuotas),
         ...checkListeners(snapshot, members),
         ...grpcDiagnoses,

@@ -11,6 +11,7 @@ import {
   findQueueProblems,
   type QueueFinding,
 } from "../../shared/queue_findings.ts";
+import type { NamedQueue } from "../../shared/queue_names.ts";
 import { listQueues } from "../../shared/queue_table.ts";
 import {
   findStuckQueues,
@@ -27,15 +28,15 @@ export interface QueueHealth {
   readonly problems: readonly QueueFinding[];
 }
 
-/** Returns the problems of all queues that the caller may read. */
+/** Returns the queues that the caller may read, and their problems. */
 export async function checkQueues(
   snapshot: ClusterSnapshot,
   options: ClientOptions,
-): Promise<QueueHealth> {
+): Promise<QueueHealth & { readonly listed?: readonly NamedQueue[] }> {
   try {
     const { value = [], failure } = await queryQueues(snapshot, options);
     if (failure !== undefined) return describeFailure(failure);
-    return await judgeQueues(value, snapshot, options);
+    return { ...await judgeQueues(value, snapshot, options), listed: value };
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return describeFailure(error.message);
@@ -71,7 +72,7 @@ export async function judgeQueues(
 function queryQueues(
   snapshot: ClusterSnapshot,
   options: ClientOptions,
-): Promise<LeaderResult<QueueInfo[]>> {
+): Promise<LeaderResult<NamedQueue[]>> {
   return queryLeader(options, snapshot, (client) => listQueues(client));
 }
 

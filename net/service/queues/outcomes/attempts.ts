@@ -1,15 +1,13 @@
 /** Applies a queue's limit on attempts and its backoff to the result of an attempt. */
 import type { QueueSettings } from "../../../../core/cluster/queues/queue_commands.ts";
 import type { Clock } from "../../../../core/env.ts";
+import { JOB_BACKOFF_MAX_MS } from "../../../../core/limits.ts";
 import type { JobResult } from "../worker_link.ts";
 import {
   type JobOutcome,
   truncateReason,
   truncateStack,
 } from "./outcome_writer.ts";
-
-/** The limit of the backoff, unless the first delay is longer. */
-const BACKOFF_MAX_MS = 3_600_000;
 
 /**
  * Converts a result other than "released" to the outcome to store. `attemptsBefore` and
@@ -52,7 +50,7 @@ export function toOutcome(
   // The exponent is bounded, because a `retryMs` of 0 times Infinity would be NaN.
   const backoffMs = Math.min(
     retryMs * 2 ** Math.min(attemptsBefore, 32),
-    Math.max(retryMs, BACKOFF_MAX_MS),
+    Math.max(retryMs, JOB_BACKOFF_MAX_MS),
   );
   const dueMs = Math.ceil(clock.wallMs() + (retryAfterMs ?? backoffMs));
   return {

@@ -1,0 +1,138 @@
+/**
+ * Finds the waiting jobs whose due time may come from a clock that was ahead. A job stores
+ * only its due time, not the delay that was requested, so the leader cannot correct it.
+ */
+import { isProglogError } from "../../../core/errors.ts";
+import { JOB_BACKOFF_MAX_MS } from "../../../core/limits.ts";
+import { formatRoundedDuration } from "../../../core/text/units.ts";
+import { MINUTE_MS } from "../../../core/timing/time.ts";
+import type { JobInfo, ProglogClient } from "../../../net/client/mod.ts";
+import type { ClientOptions } from "../../options/options.ts";
+import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
+import { withClient } from "../../shared/connection.ts";
+import { listMissingGrants } from "../../shared/filtered_listing.ts";
+import {
+  describeNamedQueue,
+  formatQueueCommand,
+  type NamedQueue,
+} from "../../shared/queue_names.ts";
+import { findWrongClocks } from "../../shared/wrong_clocks.ts";
+import type { Diagnosis } from "./diagnoses.ts";
+
+/** Maximum duration of the search in all queues. */
+const SEARCH_MAX_MS = 2_000;
+/** Maximum number of jobs that are examined for each queue and state. */
+const JOBS_MAX = 1_000;
+
+/** The jobs of one queue to examine. */
+interface Search {
+  readonly queue: NamedQueue;
+  readonly state: "retrying" | "delayed";
+}
+
+/**
+ * Reports the first late job of each queue and state. It reports none while the leader's
+ * clock is wrong, or if the user may not read all topics.
+ */
+export async function checkLateJobs(
+  queues: readonly NamedQueue[],
+  { nodes }: ClusterSnapshot,
+  options: ClientOptions,
+): Promise<Diagnosis[]> {
+  const leader = nodes.find(({ role }) => role === "leader");
+  const searches = listSearches(queues);
+  if (searches.length === 0 || !leader?.status?.nowMs) return [];
+  if (findWrongClocks(nodes, Date.now()).has(leader)) return [];
+  // A denied listing would appear in the audit log.
+  const resource = { kind: "log", name: "", isPrefix: true } as const;
+  const missing = await listMissingGrants(options, [{
+    action: "consume",
+    resource,
+  }]);
+  if (missing.length > 0) return [];
+  // The snapshot is a few seconds old, which the tolerance of a minute covers.
+  const nowMs = Number(leader.status.nowMs);
+  return await withClient(
+    { ...options, isQuiet: true },
+    (client) => runSearches(client, searches, nowMs),
+  );
+}
+
+/** Lists the failed jobs first, because a search for delayed ones may read a backlog. */
+function listSearches(queues: readonly NamedQueue[]): Search[] {
+  return [
+    ...queues.filter(({ failed }) => failed > 0)
+      .map((queue): Search => ({ queue, state: "retrying" })),
+    ...queues.filter(({ delayed, isDelayedPartial }) =>
+      delayed > 0 || isDelayedPartial
+    )
+      .map((queue): Search => ({ queue, state: "delayed" })),
+  ];
+}
+
+/** Returns the diagnoses that it finds in time. It closes the client to end a listing. */
+async function runSearches(
+  client: ProglogClient,
+  searches: readonly Search[],
+  nowMs: number,
+): Promise<Diagnosis[]> {
+  const diagnoses: Diagnosis[] = [];
+  let closing: Promise<void> | undefined;
+  const timer = setTimeout(() => closing = client.close(), SEARCH_MAX_MS);
+  try {
+    for (const search of searches) {
+      if (closing !== undefined) break;
+      const diagnosis = await findLateJob(client, search, nowMs);
+      if (diagnosis !== undefined) diagnoses.push(diagnosis);
+    }
+  } finally {
+    clearTimeout(timer);
+    await closing;
+  }
+  return diagnoses;
+}
+
+async function findLateJob(
+  { queues }: ProglogClient,
+  { queue, state }: Search,
+  nowMs: number,
+): Promise<Diagnosis | undefined> {
+  let count = 0;
+  try {
+    const filter = { log: queue.log, queue: queue.queue, state };
+    for await (const job of queues.jobs(filter)) {
+      const diagnosis = judgeJob(job, queue, nowMs);
+      if (diagnosis !== undefined || ++count === JOBS_MAX) return diagnosis;
+    }
+  } catch (error) {
+    // The time is up, or the queue was deleted or is denied to the user.
+    if (!isProglogError(error)) throw error;
+  }
+  return undefined;
+}
+
+/** Returns a notice if a job is suspect. A producer or a worker may have chosen its due time. */
+function judgeJob(
+  { offset, state, appendTimeMs, dueMs = 0 }: JobInfo,
+  queue: NamedQueue,
+  nowMs: number,
+): Diagnosis | undefined {
+  const waitMs = dueMs - nowMs;
+  const isFromFuture = appendTimeMs > nowMs + MINUTE_MS && waitMs > MINUTE_MS;
+  const exceedsBackoff = state === "retrying" &&
+    waitMs > Math.max(queue.retryMs, JOB_BACKOFF_MAX_MS) + MINUTE_MS;
+  if (!isFromFuture && !exceedsBackoff) return undefined;
+  const wait = formatRoundedDuration(waitMs);
+  const problem = isFromFuture
+    ? `was added by a clock that was ahead of the leader's, and is due in ${wait}`
+    : `has failed, and is next due in ${wait}, which exceeds the queue's backoff: its worker asked for that, or a clock was wrong`;
+  const retry = formatQueueCommand("retry", queue, [`${offset}`]);
+  return {
+    observation: `${describeNamedQueue(queue)}: job ${offset} ${problem}`,
+    remedy:
+      `If that is too late, run it now with \`${retry}\`, and look for others with \`${
+        formatQueueCommand("jobs", queue)
+      }\``,
+    isNotice: true,
+  };
+}

@@ -56,7 +56,9 @@ export async function getNodeStatus(
   const tables = await host.timeSlicer.run(sources.tables);
   const replicas = [...groups.set.replicas];
   const oldestTimesMs = await Promise.all(
-    replicas.map((replica) => readOldestAppendTimeMs(replica, host.scheduler)),
+    replicas.map((replica) =>
+      readOldestAppendTimeMs(replica, host.scheduler, host.clock.wallMs())
+    ),
   );
   const freeBytes = host.disk.freeBytes(options.dataDirectory);
   return {
@@ -120,12 +122,13 @@ function digestLimits(rules: readonly LimitRule[]): string {
 export async function readOldestAppendTimeMs(
   replica: TimedLog & Pick<Replica, "lowestOffset">,
   scheduler: Scheduler,
+  nowMs?: number,
 ): Promise<number> {
   const finished = new AbortController();
   let timeout: Promise<"timeout"> | undefined;
   try {
     for (;;) {
-      const result = estimateAppendTimeMs(replica, replica.lowestOffset);
+      const result = estimateAppendTimeMs(replica, replica.lowestOffset, nowMs);
       if (!isCold(result)) return result ?? 0;
       timeout ??= sleep(scheduler, COLD_READ_WAIT_MAX_MS, finished.signal)
         .then(() => "timeout");

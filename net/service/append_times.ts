@@ -5,6 +5,7 @@
  */
 import { type Cold, isCold } from "../../core/cold_read.ts";
 import { tryCall } from "../../core/errors.ts";
+import { MINUTE_MS } from "../../core/timing/time.ts";
 import { readNextRecord, type ServedLog } from "./replica.ts";
 
 /** The part of a log that append times are found with. */
@@ -46,19 +47,44 @@ export function readOrEstimateTimeMs(
   return (log.isInLocalPack(offset) ? tryCall(read) : undefined) ?? estimateMs;
 }
 
-/** Like `ServedLog.offsetAtTime`, but estimates an offset that is in a pack. */
+/**
+ * Like `ServedLog.offsetAtTime`, but estimates an offset that is in a pack. A record that
+ * a wrong clock has put after `nowMs` counts as earlier than `timeMs`.
+ */
 export function estimateOffsetAtTime(
   log: ServedLog,
-  timeMs: number,
+  { timeMs, nowMs }: { readonly timeMs: number; readonly nowMs: number },
 ): number | Cold {
-  const isAtOrAfter = (offset: number): boolean =>
-    (log.estimatePackedTimeMs(offset) ?? -Infinity) >= timeMs;
-  let low: number = log.lowestOffset;
-  let high = log.packedOffset - 1;
-  if (high < low || !isAtOrAfter(high)) return log.offsetAtTime(timeMs);
+  const isRecent = (appendTimeMs = -Infinity): boolean =>
+    appendTimeMs >= timeMs && appendTimeMs <= nowMs + MINUTE_MS;
+  const isPackedRecent = (offset: number): boolean =>
+    isRecent(log.estimatePackedTimeMs(offset, nowMs));
+  const { lowestOffset, packedOffset } = log;
+  const last = packedOffset - 1;
+  if (last < lowestOffset) return log.offsetAtTime(timeMs);
+  if (isPackedRecent(last)) {
+    return findFirst({ from: lowestOffset, end: last }, isPackedRecent);
+  }
+  const endsBefore = (log.estimatePackedTimeMs(last) ?? -Infinity) < timeMs;
+  if (endsBefore) return log.offsetAtTime(timeMs);
+  // The last pack ends in the future, so `offsetAtTime` would read it.
+  return findFirst({ from: packedOffset, end: log.stableOffset }, (offset) => {
+    const batch = readNextRecord(log, offset);
+    return isCold(batch) ? batch : isRecent(batch?.appendTimeMs ?? nowMs);
+  });
+}
+
+/** Finds the first offset that matches by binary search. It returns `end` if none does. */
+function findFirst(
+  { from, end }: { readonly from: number; readonly end: number },
+  matches: (offset: number) => boolean | Cold,
+): number | Cold {
+  let [low, high] = [from, end];
   while (low < high) {
     const middle = Math.floor((low + high) / 2);
-    if (isAtOrAfter(middle)) high = middle;
+    const result = matches(middle);
+    if (isCold(result)) return result;
+    if (result) high = middle;
     else low = middle + 1;
   }
   return low;

@@ -157,11 +157,14 @@ function estimateTimeToLoss(
 function estimateBytesPerMs(
   { state, log, nowMs }: Pick<LagInput, "state" | "log" | "nowMs">,
 ): number | Cold {
-  const windowStartOffset = estimateOffsetAtTime(log, nowMs - RATE_WINDOW_MS);
+  const windowStartOffset = estimateOffsetAtTime(log, {
+    timeMs: nowMs - RATE_WINDOW_MS,
+    nowMs,
+  });
   if (isCold(windowStartOffset)) return windowStartOffset;
   const records = log.stableOffset - windowStartOffset;
   if (records <= 0) return 0;
-  const first = estimateAppendTimeMs(log, windowStartOffset);
+  const first = estimateAppendTimeMs(log, windowStartOffset, nowMs);
   if (isCold(first)) return first;
   // If the log is younger than the window, the rate is measured over its
   // lifetime.

@@ -26,6 +26,7 @@ import {
   parseCursorName,
   QUEUE_NAME_DEFAULT,
 } from "../../../core/text/vocabulary.ts";
+import { MINUTE_MS } from "../../../core/timing/time.ts";
 
 /** The number of topics that a row of the list names. Further ones are counted. */
 const NAMED_TOPICS_MAX = 3;
@@ -356,14 +357,17 @@ export function groupSummaryToJson(
 }
 
 /**
- * Formats the time since a reader was last active. A queue records only when its first
- * open job ends, so later jobs may have ended since then while one is open.
+ * Formats the time since a reader was last active. A queue or share group records only when
+ * the first open job of its log ends. Later jobs, and jobs that have returned from its
+ * store, may have ended since then.
  */
 function formatActivity(
-  { kind, lag, activeMs }: Reader,
+  { kind, type, lag, activeMs }: Reader,
   nowMs: number,
 ): string {
-  return kind === "queue" && lag.records > 0
-    ? "unknown"
-    : formatAge(activeMs, nowMs);
+  const age = formatAge(activeMs, nowMs);
+  if (kind !== "queue" && type !== "share") return age;
+  if (lag.records > 0) return "unknown";
+  const isPast = activeMs !== undefined && activeMs <= nowMs + MINUTE_MS;
+  return isPast ? `at most ${age}` : age;
 }

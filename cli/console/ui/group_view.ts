@@ -79,7 +79,9 @@ function describeGroup(group: Group): string {
     memberCount > 0 && pluralize(memberCount, "member"),
     memberCount > 0 && protocol !== "" && `${protocol} assignment`,
     group.type === "consumer" && "consumer protocol",
-    memberCount === 0 && `last active ${formatAge(Number(activeMs))}`,
+    // A share group does not record the end of every job.
+    memberCount === 0 && group.type !== "share" &&
+    `last active ${formatAge(Number(activeMs))}`,
     owner !== "" && `owned by ${owner}`,
   ].filter(Boolean).join(", ");
 }

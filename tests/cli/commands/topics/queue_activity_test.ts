@@ -1,4 +1,6 @@
 /** Tests the time of the last activity that `proglog groups` shows for a queue. */
+import assert from "node:assert/strict";
+import { formatGroupTable } from "../../../../cli/commands/topics/group_output.ts";
 import { withSecureCluster } from "../../support/secure_cluster.ts";
 
 Deno.test("groups does not report a queue as inactive while its first job is open", () =>
@@ -9,5 +11,23 @@ Deno.test("groups does not report a queue as inactive while its first job is ope
     await expect("groups", /^mail .* unknown +-$/m);
     await expect("groups describe mail --kind queue", /^active +unknown$/m);
     await expect("queues discard mail 0 --yes", /0/);
-    await expect("groups", /^mail .* ago +-$/m);
+    await expect("groups", /^mail .* at most \d+ s ago +-$/m);
   }));
+
+Deno.test("formatGroupTable() shows the activity of a share group like that of a queue", () => {
+  const format = (records: number) => {
+    const lag = { records, ageMs: 0 };
+    const topics = [{ topic: "mail", lag, uncommittedCount: 0 }];
+    const group = {
+      name: "a",
+      type: "share",
+      state: "Stable",
+      activeMs: 1,
+      lag,
+      topics,
+    };
+    return formatGroupTable([group as never], { nowMs: 5_001, width: 200 })[1];
+  };
+  assert.match(format(1), / unknown +-$/);
+  assert.match(format(0), / at most 5 s ago +-$/);
+});

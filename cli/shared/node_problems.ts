@@ -525,7 +525,9 @@ function* checkBackup(storage: StorageStatus): Iterable<NodeProblem> {
     yield {
       kind: "late_backup",
       summary: "uploads too slowly",
-      detail: `the backup is ${lag} behind`,
+      detail: `the backup is ${
+        backup.isLagPartial ? "at least " : ""
+      }${lag} behind`,
     };
   }
 }

@@ -40,6 +40,8 @@ export interface ArchiveStatus {
    * there are none. It is normally below the backup interval.
    */
   readonly lagMs: number;
+  /** Whether `lagMs` counts from when this leader took over, and is only a lower bound. */
+  readonly isLagPartial: boolean;
   /** The number of restore points in the archive. */
   readonly restorePointCount: number;
   /** The time from which every later time can be restored, if there is one. */

@@ -170,7 +170,7 @@ function formatBackup({ archive, backup }: StorageStatus): string {
   }
   if (backup.restorableToMs === 0n) return formatRestorableRange(backup);
   // A leader counts the lag from its election at the earliest.
-  const bound = backup.error === "" ? "" : "at least ";
+  const bound = backup.error === "" && !backup.isLagPartial ? "" : "at least ";
   const lag = backup.pendingEntries === 0n
     ? "up to date"
     : `${bound}${formatDuration(Number(backup.lagMs))} behind`;

@@ -94,10 +94,10 @@ type BackupStatus = NonNullable<NonNullable<NodeStatus["storage"]>["backup"]>;
 
 /** Returns the summary item for the continuous backup. */
 function summarizeBackup(
-  { pendingEntries, lagMs, restorableToMs, error }: BackupStatus,
+  { pendingEntries, lagMs, isLagPartial, restorableToMs, error }: BackupStatus,
 ): SummaryItem {
   // A leader counts the lag from its election at the earliest.
-  const bound = error === "" ? "" : "at least ";
+  const bound = error === "" && !isLagPartial ? "" : "at least ";
   const lag = pendingEntries === "0"
     ? "up to date"
     : `${bound}${formatDuration(Number(lagMs))} behind`;

@@ -86,6 +86,7 @@ export class ArchiveManager {
       backedUpIndex: 0,
       pendingEntries: 0,
       lagMs: 0,
+      isLagPartial: false,
       restorePointCount: 0,
       restorableFromMs: undefined,
       restorableToMs: undefined,

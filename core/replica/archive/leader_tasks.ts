@@ -58,6 +58,8 @@ export class LeaderTasks {
   #isTooSlow = false;
   /** The last monotonic time at which all applied entries could be restored. */
   #caughtUpAtMs: number;
+  /** The monotonic time at which the tasks started. */
+  readonly #startedAtMs: number;
 
   /** Starts the tasks. They stop when the term ends. */
   constructor(parts: LeaderTasksParts) {
@@ -69,7 +71,7 @@ export class LeaderTasks {
       backup,
       sweeper,
     });
-    this.#caughtUpAtMs = term.nowMs;
+    this.#caughtUpAtMs = this.#startedAtMs = term.nowMs;
     this.#backupTask = this.#start({
       name: "backup",
       warning: "cannot back up to the archive",
@@ -215,6 +217,8 @@ export class LeaderTasks {
       backedUpIndex,
       pendingEntries,
       lagMs: pendingEntries === 0 ? 0 : term.nowMs - this.#caughtUpAtMs,
+      isLagPartial: pendingEntries > 0 &&
+        this.#caughtUpAtMs === this.#startedAtMs,
       restorePointCount: inspector.restorePointCount,
       restorableFromMs: restorable?.fromMs,
       restorableToMs: restorable?.toMs,

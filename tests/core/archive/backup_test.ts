@@ -26,6 +26,23 @@ Deno.test("a new leader uploads the entries that the old one did not", async () 
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
 
+Deno.test("a new leader reports the lag of the backup as partial until it has caught up", async () => {
+  await using cluster = await ArchiveWorld.create(["a", "b", "c"]);
+  await cluster.produce(2);
+  const first = await cluster.backUp();
+  cluster.bucket.isDown = true;
+  await cluster.produce(2);
+  assert.equal(first.replica.archiveStatus.isLagPartial, false);
+  cluster.world.crash(first.id);
+  await cluster.produce(2);
+  const { replica } = await cluster.leader();
+  await cluster.time.until(() => replica.archiveStatus.isActive);
+  assert.equal(replica.archiveStatus.isLagPartial, true);
+  cluster.bucket.isDown = false;
+  await cluster.backUp();
+  assert.equal(replica.archiveStatus.isLagPartial, false);
+});
+
 Deno.test("a new restore point follows segments that were dropped during an outage", async () => {
   await using cluster = await ArchiveWorld.create(["a"]);
   await cluster.produce(2);

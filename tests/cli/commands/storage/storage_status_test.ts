@@ -91,4 +91,10 @@ Deno.test("formatStatus() shows the lag of the backup only as far as the leader 
   };
   assert.equal(formatBackup({}), "backup    no restorable state is confirmed");
   assert.match(formatBackup({ restorableToMs: 1n }), / at least 3 s behind; /);
+  const healthy = { restorableToMs: 1n, error: "" };
+  assert.match(formatBackup(healthy), /^backup +3 s behind; /);
+  assert.match(
+    formatBackup({ ...healthy, isLagPartial: true }),
+    / at least 3 s behind; /,
+  );
 });

@@ -278,8 +278,9 @@ async function listIncidents(
     const incidents = scope === "all"
       ? explain(timeline)
       : explainDeletions(timeline.events);
+    const nowMs = getClusterTimeMs(snapshot.nodes, Date.now());
     return incidents
-      .filter(({ timeMs }) => timeMs >= Date.now() - INCIDENT_AGE_MAX_MS)
+      .filter(({ timeMs }) => timeMs >= nowMs - INCIDENT_AGE_MAX_MS)
       .slice(-INCIDENTS_MAX);
   } catch (error) {
     if (isProglogError(error, "permission_denied")) return [];

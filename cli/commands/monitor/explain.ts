@@ -27,6 +27,7 @@ import {
   explainTrims,
   explainWithdrawals,
 } from "./change_explanations.ts";
+import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
 
 /** The longest time between the starts of nodes that count as started together. */
 const START_SPREAD_MS = 5_000;
@@ -53,7 +54,7 @@ export function historyCommand(): AnyCommand {
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
       const { since, events: includesEvents } = cmd.opts();
-      const report = await buildReport(options, Date.now() - since);
+      const report = await buildReport(options, since);
       const events = includesEvents ? report.events : [];
       const { explanations, findings } = report;
       if (report.coverageNotice !== undefined) {
@@ -91,9 +92,11 @@ interface IncidentReport {
 
 async function buildReport(
   options: ClientOptions,
-  fromMs: number,
+  periodMs: number,
 ): Promise<IncidentReport> {
   const snapshot = await takeClusterSnapshot(options);
+  const nowMs = getClusterTimeMs(snapshot.nodes, Date.now());
+  const fromMs = nowMs - periodMs;
   const timeline = await readTimeline(snapshot, options);
   const isRecent = ({ timeMs }: { timeMs: number }) => timeMs >= fromMs;
   return {
@@ -102,7 +105,7 @@ async function buildReport(
       ...explainTrims(timeline.events.filter(isRecent)),
       ...explainSchedules(timeline.events).filter(isRecent),
       ...explainWithdrawals(timeline.events).filter(isRecent),
-      ...explainPossibleLoss(snapshot, Date.now()),
+      ...explainPossibleLoss(snapshot, nowMs),
     ].sort((a, b) => a.timeMs - b.timeMs),
     events: timeline.events.filter(isRecent),
     findings: findProblems(snapshot, Date.now()),
@@ -158,7 +161,7 @@ export function describeCoverage(
  */
 export async function explainAsJson(options: ClientOptions): Promise<string> {
   return toSafeJson(
-    reportToJson(await buildReport(options, Date.now() - DAY_MS)),
+    reportToJson(await buildReport(options, DAY_MS)),
   );
 }
 

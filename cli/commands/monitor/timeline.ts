@@ -7,8 +7,9 @@ import {
   queryNode,
 } from "../../shared/cluster_snapshot.ts";
 import type { ClientOptions } from "../../options/options.ts";
+import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
 
-/** A log event of one node, with its time converted to the local clock. */
+/** A log event of one node, with its time converted to the clock of `getClusterTimeMs`. */
 export interface TimelineEvent {
   readonly timeMs: number;
   readonly node: string;
@@ -31,12 +32,14 @@ export async function readTimeline(
   snapshot: ClusterSnapshot,
   options: ClientOptions,
 ): Promise<Timeline> {
+  const localMs = Date.now();
+  const aheadMs = getClusterTimeMs(snapshot.nodes, localMs) - localMs;
   const startedMs = new Map<string, number>();
   const names = new Map(snapshot.nodes.map(({ id, name }) => [id, name]));
   const eventsPerNode = await Promise.all(snapshot.nodes.map(async (node) => {
     const { name, status } = node;
     if (status === undefined) return [];
-    startedMs.set(name, Date.now() - Number(status.uptimeMs));
+    startedMs.set(name, Date.now() + aheadMs - Number(status.uptimeMs));
     const sentMs = Date.now();
     const response = await queryNode(
       options,
@@ -44,7 +47,7 @@ export async function readTimeline(
       (client) => client.events(),
     );
     if (response === undefined) return [];
-    const skewMs = Number(response.nowMs) - (sentMs + Date.now()) / 2;
+    const skewMs = Number(response.nowMs) - (sentMs + Date.now()) / 2 - aheadMs;
     return response.events.map((event) => ({
       timeMs: Number(event.timeMs) - skewMs,
       node: name,

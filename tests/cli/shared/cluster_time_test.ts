@@ -73,3 +73,20 @@ Deno.test("the lifetime of a token counts from the clock of the cluster", () =>
     await expect("users show shop", /valid until[^]*valid until/);
     await expect("users list", /^shop .* token/m);
   }));
+
+Deno.test("doctor history shows the times of the cluster", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("pay", "a");
+  await run(cluster, "topics delete pay --yes");
+  const skewMs = 45 * DAY_MS;
+  for (const aheadMs of [skewMs, -skewMs]) {
+    using _ = skewLocalClock(aheadMs);
+    const { events } = JSON.parse(
+      await run(cluster, "doctor history --since 1h --events --json"),
+    );
+    assert.ok(events.length > 0);
+    for (const { time } of events) {
+      assert.ok(Math.abs(Date.parse(time) - Date.now()) < HOUR_MS, time);
+    }
+  }
+});

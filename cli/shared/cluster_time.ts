@@ -3,12 +3,17 @@
  * clock of the machine that runs a command.
  */
 import { isProglogError } from "../../core/errors.ts";
+import { MINUTE_MS } from "../../core/timing/time.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { printNotice } from "../terminal/output.ts";
-import { takeClusterSnapshot } from "./cluster_snapshot.ts";
+import { type NodeSnapshot, takeClusterSnapshot } from "./cluster_snapshot.ts";
 import { withClient } from "./connection.ts";
 import { listMissingGrants, toViewPermission } from "./filtered_listing.ts";
-import { formatSkew, getClusterTimeMs } from "./wrong_clocks.ts";
+import {
+  findWrongClocks,
+  formatSkew,
+  getClusterTimeMs,
+} from "./wrong_clocks.ts";
 
 const TIMEOUT_MS = 2_000;
 
@@ -41,18 +46,54 @@ export async function readClusterSkewMs(
 export async function measureClusterSkewMs(
   clientOptions: ClientOptions,
 ): Promise<number> {
+  const skewMs = await tryQueryStatus(clientOptions, async (options) => {
+    const status = await withClient(options, (client) => client.status());
+    if (getSkewMs([{ status }]) === 0) return 0;
+    return getSkewMs((await takeClusterSnapshot(options)).nodes);
+  });
+  return skewMs ?? 0;
+}
+
+/**
+ * Prints a warning if the leader has computed `agesMs` with a wrong clock. It checks the
+ * clocks only if an age exceeds a minute, because that takes a request to each node.
+ */
+export async function warnOfWrongAges(
+  options: ClientOptions,
+  agesMs: readonly number[],
+): Promise<void> {
+  if (!agesMs.some((ageMs) => ageMs > MINUTE_MS)) return;
+  const snapshot = await tryQueryStatus(options, takeClusterSnapshot);
+  const warning = describeLeaderClock(snapshot?.nodes ?? []);
+  if (warning !== undefined) printNotice(warning);
+}
+
+/** Returns the warning about ages if the leader's clock is wrong. */
+export function describeLeaderClock(
+  nodes: readonly NodeSnapshot[],
+): string | undefined {
+  for (const [{ name, role }, problem] of findWrongClocks(nodes, Date.now())) {
+    if (role !== "leader") continue;
+    return `warning: the ages may be wrong, because ${name} leads and ${problem}`;
+  }
+  return undefined;
+}
+
+/** Runs a query for the status. It resolves to undefined if that is not permitted, or fails. */
+async function tryQueryStatus<T>(
+  clientOptions: ClientOptions,
+  query: (options: ClientOptions) => Promise<T>,
+): Promise<T | undefined> {
   const timeoutMs = Math.min(clientOptions.timeoutMs, TIMEOUT_MS);
   const options = { ...clientOptions, timeoutMs, isQuiet: true };
   // A denied request for the status would appear in the audit log.
   const missing = await listMissingGrants(options, [toViewPermission("log")]);
-  if (missing.length > 0) return 0;
+  if (missing.length > 0) return undefined;
   try {
-    const status = await withClient(options, (client) => client.status());
-    if (getSkewMs([{ status }]) === 0) return 0;
-    return getSkewMs((await takeClusterSnapshot(options)).nodes);
+    return await query(options);
   } catch (error) {
     if (!isProglogError(error)) throw error;
-    return 0;
+    return undefined;
   }
 }
 

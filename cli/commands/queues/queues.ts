@@ -67,6 +67,7 @@ import { describePartition } from "../../../core/text/vocabulary.ts";
 import {
   readClusterSkewMs,
   readClusterTimeMs,
+  warnOfWrongAges,
 } from "../../shared/cluster_time.ts";
 
 const LIMIT_DEFAULT = 100;
@@ -126,6 +127,7 @@ function listCommand(): AnyCommand {
         const name = topic ?? log;
         return printEscaped(name ? `no queues on topic ${name}` : "no queues");
       }
+      await warnOfWrongAges(options, queues.map((it) => it.oldest?.ageMs ?? 0));
       const width = outputWidth();
       for (const line of formatQueueTable(queues, width)) printEscaped(line);
       const notices = queues.flatMap(findQueueProblems)

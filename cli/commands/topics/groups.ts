@@ -63,7 +63,10 @@ import {
   type ReaderFilter,
 } from "./readers.ts";
 import { formatConfigs } from "./topic_output.ts";
-import { readClusterTimeMs } from "../../shared/cluster_time.ts";
+import {
+  readClusterTimeMs,
+  warnOfWrongAges,
+} from "../../shared/cluster_time.ts";
 
 /** Creates the `proglog groups` command. */
 export function groupsCommand(): AnyCommand {
@@ -117,6 +120,7 @@ function listCommand(): AnyCommand {
         nowMs: await readClusterTimeMs(options),
         width: outputWidth(),
       };
+      await warnOfWrongAges(options, readers.map(({ lag }) => lag.ageMs));
       formatGroupTable(readers, view).forEach(printEscaped);
     });
 }
@@ -142,6 +146,7 @@ function describeCommand(): AnyCommand {
       nowMs: await readClusterTimeMs(options),
       width: outputWidth(),
     };
+    await warnOfWrongAges(options, [group.lag.ageMs]);
     formatGroupDetails(group, view).forEach(printEscaped);
   });
 }

@@ -1,0 +1,19 @@
+/** Tests the warning about the ages that a leader with a wrong clock reports. */
+import assert from "node:assert/strict";
+import { describeLeaderClock } from "../../../cli/shared/cluster_time.ts";
+import { DAY_MS } from "../../../core/timing/time.ts";
+
+Deno.test("describeLeaderClock() warns only if the leader's clock is wrong", () => {
+  const describe = (...skewsMs: number[]) =>
+    describeLeaderClock(skewsMs.map((skewMs, n) => ({
+      name: "abc"[n],
+      role: n === 0 ? "leader" : "voter",
+      status: { nodeName: "abc"[n], nowMs: BigInt(Date.now() + skewMs) },
+    })) as never);
+  assert.equal(
+    describe(45 * DAY_MS, 0, 0),
+    "warning: the ages may be wrong, because a leads and its clock is 45 d ahead of the clock of b",
+  );
+  assert.equal(describe(0, 45 * DAY_MS, 0), undefined);
+  assert.equal(describe(DAY_MS, DAY_MS, DAY_MS), undefined);
+});

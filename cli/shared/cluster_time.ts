@@ -12,7 +12,7 @@ import { listMissingGrants, toViewPermission } from "./filtered_listing.ts";
 import {
   findWrongClocks,
   formatSkew,
-  getClusterTimeMs,
+  getReferenceTimeMs,
 } from "./wrong_clocks.ts";
 
 const TIMEOUT_MS = 2_000;
@@ -97,7 +97,7 @@ async function tryQueryStatus<T>(
   }
 }
 
-function getSkewMs(nodes: Parameters<typeof getClusterTimeMs>[0]): number {
+function getSkewMs(nodes: Parameters<typeof getReferenceTimeMs>[0]): number {
   const nowMs = Date.now();
-  return getClusterTimeMs(nodes, nowMs) - nowMs;
+  return getReferenceTimeMs(nodes, nowMs) - nowMs;
 }

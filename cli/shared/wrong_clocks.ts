@@ -51,7 +51,7 @@ export function findWrongClocks<Node extends ReportingNode>(
 
 /**
  * Returns the time against which to compare the times that nodes report. It is the local
- * time `nowMs`, unless at least two nodes agree on another, or the only node has one.
+ * time `nowMs`, unless at least two nodes agree on another.
  */
 export function getClusterTimeMs(
   nodes: readonly ReportingNode[],
@@ -64,9 +64,21 @@ export function getClusterTimeMs(
     return nowMs;
   }
   const voteCount = readings.filter((it) => agree(it, reference)).length;
-  return voteCount > 1 || nodes.length === 1
-    ? nowMs + reference.aheadMs
-    : nowMs;
+  return voteCount > 1 ? nowMs + reference.aheadMs : nowMs;
+}
+
+/**
+ * Returns the time from which the ages of records and events count. Unlike
+ * `getClusterTimeMs`, it trusts a sole node, whose clock has dated them, unless it has jumped.
+ */
+export function getReferenceTimeMs(
+  nodes: readonly ReportingNode[],
+  nowMs: number,
+): number {
+  const sole = nodes.length === 1 ? readClock(nodes[0]!, nowMs) : undefined;
+  if (sole === undefined) return getClusterTimeMs(nodes, nowMs);
+  const differs = Math.abs(sole.aheadMs) > SKEW_MAX_MS;
+  return differs && !sole.hasJumped ? nowMs + sole.aheadMs : nowMs;
 }
 
 /** Formats the difference between two clocks, such as "5 min ahead of". */

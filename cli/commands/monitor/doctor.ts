@@ -26,7 +26,10 @@ import { findPermissionNotice } from "./permission_notice.ts";
 import { explainDeletions } from "./change_explanations.ts";
 import { readTimeline } from "./timeline.ts";
 import { findProblems } from "./cluster_findings.ts";
-import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
+import {
+  getClusterTimeMs,
+  getReferenceTimeMs,
+} from "../../shared/wrong_clocks.ts";
 import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
 import {
   type ClusterSnapshot,
@@ -278,7 +281,7 @@ async function listIncidents(
     const incidents = scope === "all"
       ? explain(timeline)
       : explainDeletions(timeline.events);
-    const nowMs = getClusterTimeMs(snapshot.nodes, Date.now());
+    const nowMs = getReferenceTimeMs(snapshot.nodes, Date.now());
     return incidents
       .filter(({ timeMs }) => timeMs >= nowMs - INCIDENT_AGE_MAX_MS)
       .slice(-INCIDENTS_MAX);

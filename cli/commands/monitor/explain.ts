@@ -27,7 +27,7 @@ import {
   explainTrims,
   explainWithdrawals,
 } from "./change_explanations.ts";
-import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
+import { getReferenceTimeMs } from "../../shared/wrong_clocks.ts";
 
 /** The longest time between the starts of nodes that count as started together. */
 const START_SPREAD_MS = 5_000;
@@ -95,7 +95,7 @@ async function buildReport(
   periodMs: number,
 ): Promise<IncidentReport> {
   const snapshot = await takeClusterSnapshot(options);
-  const nowMs = getClusterTimeMs(snapshot.nodes, Date.now());
+  const nowMs = getReferenceTimeMs(snapshot.nodes, Date.now());
   const fromMs = nowMs - periodMs;
   const timeline = await readTimeline(snapshot, options);
   const isRecent = ({ timeMs }: { timeMs: number }) => timeMs >= fromMs;

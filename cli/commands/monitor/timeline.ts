@@ -7,9 +7,9 @@ import {
   queryNode,
 } from "../../shared/cluster_snapshot.ts";
 import type { ClientOptions } from "../../options/options.ts";
-import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
+import { getReferenceTimeMs } from "../../shared/wrong_clocks.ts";
 
-/** A log event of one node, with its time converted to the clock of `getClusterTimeMs`. */
+/** A log event of one node, with its time converted to the clock of `getReferenceTimeMs`. */
 export interface TimelineEvent {
   readonly timeMs: number;
   readonly node: string;
@@ -33,7 +33,7 @@ export async function readTimeline(
   options: ClientOptions,
 ): Promise<Timeline> {
   const localMs = Date.now();
-  const aheadMs = getClusterTimeMs(snapshot.nodes, localMs) - localMs;
+  const aheadMs = getReferenceTimeMs(snapshot.nodes, localMs) - localMs;
   const startedMs = new Map<string, number>();
   const names = new Map(snapshot.nodes.map(({ id, name }) => [id, name]));
   const eventsPerNode = await Promise.all(snapshot.nodes.map(async (node) => {

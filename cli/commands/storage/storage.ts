@@ -34,7 +34,7 @@ import {
 import { parseDurationMs } from "../../text/units.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
 import { formatSettings, requireClusterStorage } from "./storage_status.ts";
-import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
+import { getReferenceTimeMs } from "../../shared/wrong_clocks.ts";
 
 /** Creates the `proglog backup enable` command. */
 export function enableCommand(): AnyCommand {
@@ -180,7 +180,7 @@ function findLostHistory(
 ): LostHistory | undefined {
   const { backup } = requireClusterStorage(snapshot);
   const fromMs = Number(backup?.restorableFromMs ?? 0);
-  const toMs = getClusterTimeMs(snapshot.nodes, Date.now()) - archiveKeepMs;
+  const toMs = getReferenceTimeMs(snapshot.nodes, Date.now()) - archiveKeepMs;
   return fromMs > 0 && fromMs < toMs ? { fromMs, toMs } : undefined;
 }
 

@@ -1,6 +1,7 @@
 /** Tests the commands on a machine whose clock differs from that of the cluster. */
 import assert from "node:assert/strict";
 import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
+import { until } from "../../e2e/support/process.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { withSecureCluster } from "../support/secure_cluster.ts";
 import { skewLocalClock } from "../support/local_clock.ts";
@@ -89,4 +90,21 @@ Deno.test("doctor history shows the times of the cluster", async () => {
       assert.ok(Math.abs(Date.parse(time) - Date.now()) < HOUR_MS, time);
     }
   }
+});
+
+Deno.test("backup set --archive-keep counts the lost history from the clock of the cluster", async () => {
+  await using cluster = await TestCluster.start();
+  Deno.mkdirSync(`${cluster.directory}/archive`);
+  await run(
+    cluster,
+    `backup enable --archive file://${cluster.directory}/archive`,
+  );
+  await until(
+    "a state is restorable",
+    async () =>
+      (await run(cluster, "backup status")).includes("it can restore"),
+  );
+  using _ = skewLocalClock(45 * DAY_MS);
+  const out = await run(cluster, "backup set --archive-keep 7d --dry-run");
+  assert.doesNotMatch(out, /would give up/);
 });

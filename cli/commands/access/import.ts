@@ -27,6 +27,7 @@ import {
   RULE_KINDS,
   ruleKey,
 } from "./rules_file.ts";
+import { readClusterTimeMs } from "../../shared/cluster_time.ts";
 
 const TOKEN_ID_CHARS = 12;
 
@@ -71,13 +72,15 @@ export function importCommand(): AnyCommand {
           `to import tokens too, add --tokens-file ${configPath("tokens")}`,
         );
       }
-      await withClient(readClientOptions(command), async (client) => {
+      const clientOptions = readClientOptions(command);
+      const nowMs = await readClusterTimeMs(clientOptions);
+      await withClient(clientOptions, async (client) => {
         const { entries, revision } = await readSnapshot(client, [
           ...RULE_KINDS,
           "token",
         ]);
         await runPlan(command, client, {
-          ...planImport(entries, { rules, tokens }),
+          ...planImport(entries, { rules, tokens, nowMs }),
           revision,
         });
       });
@@ -111,9 +114,10 @@ async function readPolicy(
 /** Plans the addition of the missing entries. It changes no existing one. */
 function planImport(
   current: readonly InfoOf<Rule["kind"] | "token">[],
-  { rules, tokens }: {
+  { rules, tokens, nowMs }: {
     readonly rules: readonly Rule[];
     readonly tokens: readonly TokenEntry[];
+    readonly nowMs: number;
   },
 ): Omit<BatchPlan, "revision"> {
   const stored = new Map(
@@ -158,7 +162,7 @@ function planImport(
   ) {
     const id = token.hash.slice(0, TOKEN_ID_CHARS);
     if (
-      ids.has(id) || token.untilMs <= Date.now() || isSkipped(token.subject)
+      ids.has(id) || token.untilMs <= nowMs || isSkipped(token.subject)
     ) continue;
     if ((batches.at(-1)?.length ?? Infinity) >= ACCESS_CHANGES_MAX) {
       batches.push([]);

@@ -1,6 +1,8 @@
 /** Tests the commands on a machine whose clock differs from that of the cluster. */
 import assert from "node:assert/strict";
+import { dirname } from "node:path";
 import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
+import { issueToken } from "../../../net/auth/tokens.ts";
 import { until } from "../../e2e/support/process.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { withSecureCluster } from "../support/secure_cluster.ts";
@@ -108,3 +110,16 @@ Deno.test("backup set --archive-keep counts the lost history from the clock of t
   const out = await run(cluster, "backup set --archive-keep 7d --dry-run");
   assert.doesNotMatch(out, /would give up/);
 });
+
+Deno.test("access import keeps the tokens that have expired only by the local clock", () =>
+  withSecureCluster(async ({ expect }) => {
+    const file = `${Deno.makeTempDirSync()}/tokens`;
+    using cleanup = new DisposableStack();
+    cleanup.defer(() => Deno.removeSync(dirname(file), { recursive: true }));
+    issueToken(file, { subject: "shop", untilMs: Date.now() + HOUR_MS });
+    {
+      using _ = skewLocalClock(2 * HOUR_MS);
+      await expect(`access import --tokens-file ${file}`, /^/);
+    }
+    await expect("users token list shop", /valid until/);
+  }));

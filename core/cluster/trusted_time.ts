@@ -60,13 +60,10 @@ export function advanceClock(
     return { wallMs, forward, backward };
   }
   // The correction of a backward jump is a forward jump too, because it ages
-  // everything that was stamped in between.
+  // everything that was stamped in between. The backward jump stays pending, so that
+  // its repetition does not look like a return to the right time.
   return stepMs > 0
-    ? {
-      wallMs,
-      forward: addJump(forward, stepMs),
-      backward: revertJumps(backward, stepMs),
-    }
+    ? { wallMs, forward: addJump(forward, stepMs), backward }
     : {
       wallMs,
       forward: revertJumps(forward, -stepMs),
@@ -89,8 +86,18 @@ export function getTrustedTimeMs(state: ClockState, ageMaxMs: number): number {
   return state.wallMs - (ignoredMs > toleratedMs ? ignoredMs : 0);
 }
 
-/** Returns an upper bound on the time: the wall clock without its backward jumps. */
-export function getLatestTimeMs({ wallMs, backward }: ClockState): number {
+/** Returns an upper bound on the time: the wall clock without its uncorrected backward jumps. */
+export function getLatestTimeMs(
+  { wallMs, forward, backward }: ClockState,
+): number {
+  return wallMs + Math.max(0, sumJumps(backward) - sumJumps(forward));
+}
+
+/**
+ * Returns the time after which an append time counts as wrong. Replicas apply this
+ * formula, so it is permanent.
+ */
+export function getAppendTimeLimitMs({ wallMs, backward }: ClockState): number {
   return wallMs + sumJumps(backward);
 }
 

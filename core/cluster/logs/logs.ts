@@ -75,7 +75,7 @@ export interface LogState extends LogSettings {
   readonly lastIndex: number;
   /** Approximate size of the entries with live records. */
   readonly sizeBytes: number;
-  /** The latest append time of the log's entries, or 0 if there are none. */
+  /** The latest append time of the log's entries, or 0 if there are none. See `limitAppendTimes`. */
   readonly appendedMs: number;
   /** Time at which the log was created. */
   readonly createdMs: number;

@@ -35,7 +35,7 @@ import type {
 import {
   CLOCK_STATE,
   type ClockState,
-  getLatestTimeMs,
+  getAppendTimeLimitMs,
 } from "../trusted_time.ts";
 import { STORAGE } from "../section_tags.ts";
 
@@ -275,7 +275,7 @@ export class StorageState implements ReplicatedState {
       case "clock":
         this.#clock = command.state;
         this.#logs.limitAppendTimes(
-          Math.max(getLatestTimeMs(command.state), entry.appendTimeMs),
+          Math.max(getAppendTimeLimitMs(command.state), entry.appendTimeMs),
         );
         return undefined;
       case "fork":

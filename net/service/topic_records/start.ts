@@ -107,7 +107,10 @@ async function findOffsets(
   }
 }
 
-/** Searches the partitions that have had an append since a time. */
+/**
+ * Searches each partition for a time. Its latest append time cannot rule out a match,
+ * because a step back of the clock may have lowered that.
+ */
 async function findOffsetsAtTime(
   context: StartContext,
   partitions: readonly TailPartition[],
@@ -115,7 +118,7 @@ async function findOffsetsAtTime(
 ): Promise<number[]> {
   const offsets: number[] = partitions.map(({ log }) => log.stableOffset);
   await forEachConcurrently(
-    partitions.entries().filter(([, { appendedMs }]) => appendedMs >= timeMs),
+    partitions.entries(),
     CONCURRENT_SEARCHES,
     async ([index, { log }]) => {
       offsets[index] = await searchRestoredTime(context.raftGroup, log, {

@@ -87,4 +87,6 @@ Deno.test("getLatestTimeMs() ignores a backward jump for a day, unless it is a c
   assert.equal(getLatest([0, -WEEK], [HOUR, 0]), HOUR);
   assert.equal(getLatest([0, -WEEK], [DAY, -WEEK]), DAY - WEEK);
   assert.equal(getLatest([0, WEEK], [HOUR, 0]), HOUR);
+  assert.equal(getLatest([0, -WEEK], [0, -DAY], [HOUR, -DAY]), HOUR);
+  assert.equal(getLatest([0, -WEEK], [0, 0], [HOUR, -WEEK]), HOUR, "twice");
 });

@@ -42,6 +42,19 @@ Deno.test("Fetch merges the partitions by time, with any page size and on any no
     }
   }));
 
+Deno.test("Fetch finds a time although a clock correction has lowered the latest append times", () =>
+  TopicFixture.use(THREE, async (fixture) => {
+    const timesMs = await fill(fixture);
+    for (const { replica } of fixture.cluster.world.nodes.values()) {
+      replica.sections.logs.limitAppendTimes(1);
+    }
+    const page = await fixture.fetch({
+      start: "START_TIME",
+      offset: timesMs[3],
+    });
+    assert.equal(values(page), "3456789");
+  }));
+
 Deno.test("Fetch starts where the request specifies", () =>
   TopicFixture.use(THREE, async (fixture) => {
     const timesMs = await fill(fixture);

@@ -110,5 +110,5 @@ function* describeLedger(
   if (ids.length === 0) return;
   yield `after the restore, these schedules add jobs, with you as their author: ${
     ids.join(", ")
-  }`;
+  }. They do not make up the runs that they have missed`;
 }

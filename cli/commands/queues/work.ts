@@ -123,7 +123,7 @@ Signals:
     .addOption(
       new Option(
         "--exec <command>",
-        "command to run for each job, with the value on stdin and PROGLOG_RECORD_KEY, _OFFSET, _JOB_ID and _ATTEMPT set; exit code 0 completes the job, any other fails the attempt",
+        "command to run for each job, with the value on stdin and PROGLOG_RECORD_{KEY,OFFSET,JOB_ID,ATTEMPT} set; exit code 0 completes the job, any other fails the attempt",
       ).conflicts("requeue"),
     )
     .addOption(outputOption().conflicts("requeue"))

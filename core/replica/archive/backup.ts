@@ -13,7 +13,7 @@
  *    it is durable on a majority of the voters.
  * 5. No chain crosses the floor of the claim.
  */
-import { Catalog } from "../../archive/catalog.ts";
+import { Catalog, isInFuture } from "../../archive/catalog.ts";
 import { writeManifest } from "../../archive/manifests.ts";
 import {
   encodeRestorePoint,
@@ -226,6 +226,10 @@ export class Backup {
     const lastTail = catalog.getTailsAfter(endIndex).at(-1);
     const lastIndex = lastTail?.lastIndex ?? endIndex;
     const previous = this.chain;
+    // A restore point from a clock that was ahead must not hide the times of later tails.
+    const nowMs = this.#parts.options.clock.wallMs();
+    const isAhead = lastTail !== undefined &&
+      isInFuture(newest?.timeMs ?? 0, nowMs);
     this.chain = newest === undefined || lastIndex < newest.validIndex
       ? undefined
       : {
@@ -233,7 +237,7 @@ export class Backup {
           ? previous.fromIndex
           : endIndex,
         lastIndex,
-        toMs: Math.max(newest.timeMs, lastTail?.timeMs ?? 0),
+        toMs: Math.max(isAhead ? 0 : newest.timeMs, lastTail?.timeMs ?? 0),
       };
   }
 

@@ -138,3 +138,21 @@ Deno.test("archiveStatus has no restorable time in the future after the clock is
   await cluster.time.until(() => getEndMs() !== undefined, 5_000);
   assert.ok(getEndMs()! <= cluster.time.wallMs());
 });
+
+Deno.test("archiveStatus follows each upload after a restore point from a clock that was ahead", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  await cluster.produce(3);
+  await produceSkewed(cluster, 3 * DAY_MS, 60);
+  const { replica } = await cluster.backUp();
+  for (let round = 0; round < 2; round++) {
+    await cluster.time.run(500);
+    const appendedMs = Math.floor(cluster.time.wallMs());
+    await cluster.produce(1);
+    await cluster.backUp();
+    const { points } = await cluster.catalog();
+    assert.ok(points.at(-1).timeMs > appendedMs + DAY_MS);
+    if (round > 0) {
+      assert.ok(replica.archiveStatus.restorableToMs >= appendedMs);
+    }
+  }
+});

@@ -115,7 +115,10 @@ export function findQueueProblems(info: NamedQueue): QueueFinding[] {
     const showCommand = suggest("show", `${oldest.offset}`);
     addFinding(
       "old_job",
-      `job ${oldest.offset} was first due ${age} ago${describeOldestJob(info)}`,
+      // The age of an archived job counts from its addition, even if it has a delay.
+      `job ${oldest.offset} has been open for at least ${age}${
+        describeOldestJob(info)
+      }`,
       workers === 0
         ? "Start a worker"
         : oldest.attempts > 0

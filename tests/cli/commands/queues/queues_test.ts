@@ -209,7 +209,10 @@ Deno.test("findQueueProblems() reports exactly one finding for each problem", ()
     [{ deleted: 3 }, /deleted 3 open jobs/],
     [{ workers: 0 }, /no workers, .* 60 min beyond the topic's age limit/],
     [{ deadLetters: 2 }, /^2 dead jobs$/],
-    [{ oldest: old }, /job 7 was first due 60 min ago and is running on w1/],
+    [
+      { oldest: old },
+      /job 7 has been open for at least 60 min and is running on w1/,
+    ],
   ] as const;
   assert.deepEqual(findQueueProblems(healthy), []);
   const findThrottled = (limits) =>

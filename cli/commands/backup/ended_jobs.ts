@@ -29,7 +29,7 @@ import type { BackupDisk } from "./backup_file.ts";
 import { selectCommitted } from "./committed_records.ts";
 import { PendingReplacements } from "./pending_replacements.ts";
 import { type BackupContents, readBackupRecords } from "./read_backup.ts";
-import type { StoredJobs } from "./stored_jobs.ts";
+import { readStoredJobs, type StoredJobs } from "./stored_jobs.ts";
 
 /** A job that has ended without success. */
 export interface EndedJob {
@@ -40,8 +40,10 @@ export interface EndedJob {
   readonly reason: string;
   /** The offset of its unresolved dead letter, if the backup has one. */
   readonly letter?: number;
-  /** The encoded record in that letter, if the job cannot be restored from its log. */
+  /** The encoded record in its letter, if the job cannot be restored from its log. */
   readonly record?: Uint8Array | undefined;
+  /** Whether a retry has given it other data than its record in the log has. */
+  readonly isCorrected?: boolean | undefined;
   /** Whether it has been replaced, but still waits in the store of the backup. */
   readonly isStored?: boolean;
 }
@@ -72,16 +74,16 @@ type Histories = ReadonlyMap<QueueState, Map<number, JobHistory>>;
 
 const decoder = new TextDecoder();
 
-/** Reads the jobs of some queues that have ended without success into memory. */
-export async function readEndedJobs(
+/** Reads the stored jobs of some queues, and those that have ended without success. */
+export async function readJobs(
   backup: Backup,
   queues: readonly QueueState[],
-  stored: StoredJobs,
-): Promise<EndedJobs> {
+): Promise<{ readonly stored: StoredJobs; readonly ended: EndedJobs }> {
+  const stored = await readStoredJobs(backup, queues);
   const histories: Histories = new Map(queues.map((it) => [it, new Map()]));
   const replaced = await readLedgers(backup, histories);
   await readLetters(backup, histories);
-  return new Map(
+  const ended: EndedJobs = new Map(
     histories.entries().map(([queue, jobs]) => {
       const inStore = new Set(stored.get(queue)?.map(({ offset }) => offset));
       const lacksLetters =
@@ -101,6 +103,21 @@ export async function readEndedJobs(
       }
       return [queue, ended.sort((a, b) => a.offset - b.offset)];
     }),
+  );
+  return { stored: markCorrected(stored, histories), ended };
+}
+
+/** Returns stored jobs with the corrections that their histories record. */
+function markCorrected(stored: StoredJobs, histories: Histories): StoredJobs {
+  return new Map(
+    stored.entries().map(([queue, jobs]) => [
+      queue,
+      jobs.map((job) =>
+        histories.get(queue)!.get(job.offset)?.death?.isCorrected
+          ? { ...job, isCorrected: true }
+          : job
+      ),
+    ]),
   );
 }
 
@@ -264,19 +281,20 @@ async function readLetters(
       continue;
     }
     jobs.set(offset, history);
-    history.letter = { offset, attempts, reason, state: "resolved" };
-    if (findUnresolvedOffset(sections, { logId, from: letter }) > letter) {
-      continue;
-    }
-    const needsRecord = death?.isCorrected ||
+    const isDead =
+      findUnresolvedOffset(sections, { logId, from: letter }) <= letter;
+    const isCorrected = death?.isCorrected;
+    const isTrimmed =
       offset < Math.max(log.firstOffset, queue.store.startOffset);
-    const record = needsRecord && head.job
+    const record = (isCorrected || (isDead && isTrimmed)) && head.job
       ? encodeRecords([head.job])
       : undefined;
     history.letter = {
-      ...history.letter,
-      state: "dead",
-      letter,
+      offset,
+      attempts,
+      reason,
+      isCorrected,
+      ...isDead ? { state: "dead", letter } : { state: "resolved" },
       record: record && record.length <= STORED_RECORD_BYTES_MAX
         ? record
         : undefined,

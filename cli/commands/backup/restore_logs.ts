@@ -58,7 +58,7 @@ import {
   type EndedJob,
   type EndedJobs,
   findLetterLogId,
-  readEndedJobs,
+  readJobs,
 } from "./ended_jobs.ts";
 import {
   type BackupContents,
@@ -70,7 +70,7 @@ import { restoreQueueLimits, restoreQueues } from "./restore_queues.ts";
 import type { LedgerSummary } from "./read_ledger.ts";
 import { restoreJobEntries, restoreSchedules } from "./restore_ledger.ts";
 import { canPauseRetention } from "./retention_report.ts";
-import { readStoredJobs, type StoredJobs } from "./stored_jobs.ts";
+import { type StoredJobs } from "./stored_jobs.ts";
 
 /** The record that reserves an offset before the start of a log. A compacted log requires its key. */
 const PLACEHOLDER = { key: new Uint8Array(1), value: new Uint8Array(0) };
@@ -226,8 +226,7 @@ export async function addJobs(
   const listQueues = ({ log, omitsQueues }: LogSelection) =>
     omitsQueues ? [] : backup.contents.sections.queues.listByLog(log.id);
   const allQueues = selections.flatMap(listQueues);
-  const stored = await readStoredJobs(backup, allQueues);
-  const allEnded = await readEndedJobs(backup, allQueues, stored);
+  const { stored, ended: allEnded } = await readJobs(backup, allQueues);
   const complete = (selection: LogSelection): LogSelection => {
     const queues = listQueues(selection);
     // Copied letters describe the dead jobs of a log that still has all their records.
@@ -246,9 +245,13 @@ export async function addJobs(
 
 /**
  * Reports whether a copied dead letter gives a job its restored state. It does not for a
- * replaced job, which becomes resolved although its letter is not.
+ * replaced job, which becomes resolved although its letter is not. Nor does it show that
+ * the job was corrected, which a later restore must know.
  */
-function isDescribedByLetter({ state, letter }: EndedJob): boolean {
+function isDescribedByLetter(
+  { state, letter, isCorrected, record }: EndedJob,
+): boolean {
+  if (isCorrected && record !== undefined) return false;
   return state === "dead" || (state === "resolved" && letter === undefined);
 }
 

@@ -140,7 +140,7 @@ export function hasProgress(
 
 /** Returns the dead jobs that bring their own record, as waiting jobs that `endJobs` ends. */
 function toStoredJobs(jobs: readonly EndedJob[]): ImportedJob[] {
-  return jobs.flatMap(({ offset, attempts, reason, record }) =>
+  return jobs.flatMap(({ offset, attempts, reason, record, isCorrected }) =>
     record === undefined ? [] : {
       offset,
       attempts,
@@ -150,6 +150,7 @@ function toStoredJobs(jobs: readonly EndedJob[]): ImportedJob[] {
       appendTimeMs: Date.now(),
       isAdmitted: false,
       isDead: false,
+      isCorrected: isCorrected ?? false,
     }
   );
 }

@@ -57,7 +57,10 @@ export function describeMissingStores(
     );
 }
 
-/** Reads the stored jobs of some queues into memory. */
+/**
+ * Reads the stored jobs of some queues into memory. Only the ledger shows which are
+ * corrected, so `readJobs` sets that field.
+ */
 export async function readStoredJobs(
   { disk, path, contents }: {
     readonly disk: BackupDisk;
@@ -128,6 +131,7 @@ function listJobs(queue: QueueState, values: StoreValues): ImportedJob[] {
         record,
         isAdmitted: false,
         isDead: true,
+        isCorrected: false,
       });
     } else if (key.startsWith(KEY_KINDS.link)) {
       const number = Number.parseInt(key.slice(KEY_KINDS.link.length));
@@ -162,5 +166,6 @@ function decodeOpenJob(
     reason: failure?.reason || job.reason,
     isAdmitted: state !== "delayed" || (failure?.attempts ?? 0) > job.attempts,
     isDead: false,
+    isCorrected: false,
   };
 }

@@ -22,7 +22,7 @@ export async function importStoredJobs(
   jobs: readonly ImportedJob[],
 ): Promise<void> {
   const { queue } = writer.store;
-  if (jobs.some(({ isDead }) => isDead)) {
+  if (jobs.some(hasDied)) {
     await ledgers.create(locateLog(replica, queue.logId).ownerId);
   }
   for (let index = 0; index < jobs.length;) {
@@ -35,28 +35,28 @@ export async function importStoredJobs(
         await timeSlicer.yieldIfDue();
         if (added.has(job.offset) || await isKnown(draft, job)) continue;
         added.add(job.offset);
-        if (!job.isDead) await addWaitingJob(draft, job);
-        else {
-          const { offset, attempts, reason } = job;
-          const copy = job.record.length > 0
-            ? { ...job, keptUntilMs: job.dueMs }
-            : undefined;
-          write.put(toDeadKey(offset), DEAD_JOB, { ...job, copy });
-          write.summary.dead += 1;
-          const death = {
-            attempts,
-            reason,
-            isRetried: false,
-            isCorrected: false,
-            letterLogId: 0,
-          };
+        if (job.isDead) addDeadJob(draft, job);
+        else await addWaitingJob(draft, job);
+        if (hasDied(job)) {
           write.ledgerEntries.push(
-            createDeathEntry(replica, { queue, offset }, death),
+            createDeathEntry(replica, { queue, offset: job.offset }, {
+              // An open job counts only the attempts since its retry.
+              attempts: job.isDead ? job.attempts : 0,
+              reason: job.isDead ? job.reason : "",
+              isRetried: !job.isDead,
+              isCorrected: job.isCorrected,
+              letterLogId: 0,
+            }),
           );
         }
       }
     });
   }
+}
+
+/** Reports whether a job needs a death entry, which also records a correction. */
+function hasDied({ isDead, isCorrected }: ImportedJob): boolean {
+  return isDead || isCorrected;
 }
 
 async function isKnown(
@@ -67,6 +67,15 @@ async function isKnown(
   const record = await store.findRecord(toJobKey(offset), signal) ??
     await store.findRecord(toDeadKey(offset), signal);
   return record !== undefined;
+}
+
+/** Stores a dead job of a share group. */
+function addDeadJob({ write }: Draft, job: ImportedJob): void {
+  const copy = job.record.length > 0
+    ? { ...job, keptUntilMs: job.dueMs }
+    : undefined;
+  write.put(toDeadKey(job.offset), DEAD_JOB, { ...job, copy });
+  write.summary.dead += 1;
 }
 
 /** Stores an open job. The first admitted job of a key becomes the guard of its chain. */

@@ -107,7 +107,7 @@ function formatJobTime(
   if (state === "dead") return `died ${formatElapsed(elapsedMs)}`;
   return dueMs > 0
     ? `due for ${formatDuration(Math.max(0, elapsedMs))}`
-    : `${describeAppend(job, log)} ${formatElapsed(elapsedMs)}`;
+    : `${describeAppend(job, log, nowMs)} ${formatElapsed(elapsedMs)}`;
 }
 
 function formatPreview(job: JobInfo): string {
@@ -178,9 +178,13 @@ function formatFailures(
 }
 
 /** Names the event that the append time of a job records. */
-function describeAppend(job: JobInfo, log: LogInfo | undefined): string {
+function describeAppend(
+  job: JobInfo,
+  log: LogInfo | undefined,
+  nowMs: number,
+): string {
   if (job.state === "dead" || job.state === "resolved") return "died";
-  return log && hasRestoreTime(job, log) ? "restored" : "added";
+  return log && hasRestoreTime(job, log, nowMs) ? "restored" : "added";
 }
 
 /** Formats all details of one job. `log` is its partition, if the caller may describe that. */
@@ -215,7 +219,7 @@ export function formatJobDetails(
     ): [string, string] => [n === 0 ? "stack" : "", line]),
     ["due", dueMs !== undefined && formatDue(dueMs, formatTime)],
     [
-      describeAppend(job, log),
+      describeAppend(job, log, nowMs),
       appendTimeMs > 0 && formatPastTime(appendTimeMs, nowMs),
     ],
     ["finished", finishedMs !== undefined && formatPastTime(finishedMs, nowMs)],

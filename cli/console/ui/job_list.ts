@@ -182,10 +182,15 @@ function toRow({ record, offset, appendTimeMs }: Job): Row | undefined {
   return record && new Row(record, position);
 }
 
-function describeAppend(job: Job, log: LogInfo | undefined): string {
+function describeAppend(
+  job: Job,
+  log: LogInfo | undefined,
+  nowMs: number,
+): string {
   const isRestored = log !== undefined && hasRestoreTime(
     { offset: Number(job.offset), appendTimeMs: Number(job.appendTimeMs) },
     { labels: log.settings?.labels ?? {}, createdMs: Number(log.createdMs) },
+    nowMs,
   );
   return isRestored ? "restored" : "added";
 }
@@ -203,7 +208,7 @@ export function describeJob(
   const finishedMs = Number(job.finishedMs);
   const sinceMs = Math.max(dueMs, Number(job.appendTimeMs));
   const age = formatDuration(Math.max(0, nowMs - sinceMs));
-  let timeText = `${hasDied ? "died" : describeAppend(job, log)} ${
+  let timeText = `${hasDied ? "died" : describeAppend(job, log, nowMs)} ${
     formatElapsed(nowMs - sinceMs)
   }`;
   if (finishedMs > 0) timeText = `finished ${formatAge(finishedMs)}`;

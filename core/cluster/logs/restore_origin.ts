@@ -54,9 +54,12 @@ export function hasRestoreTime(
     readonly labels: Readonly<Record<string, string>>;
     readonly createdMs: number | undefined;
   },
+  nowMs: number,
 ): boolean {
   const origin = parseOrigin(log.labels[ORIGIN_LABEL]);
-  // A job that waited in a store has kept its time, which precedes the restored log.
+  // A job that waited in a store has kept its time, which precedes the restored log,
+  // or is in the future if a wrong clock has set it.
   return job.offset < (origin?.endOffset ?? 0) &&
-    job.appendTimeMs >= (log.createdMs ?? 0);
+    job.appendTimeMs >= (log.createdMs ?? 0) &&
+    job.appendTimeMs <= nowMs;
 }

@@ -22,4 +22,5 @@ Deno.test("describeJob() does not report the time of a restore as that of an add
   assert.equal(describe("1", "6000"), "restored 3 s ago");
   assert.equal(describe("1", "1000"), "added 8 s ago");
   assert.equal(describe("2", "7000"), "added 2 s ago");
+  assert.match(describe("1", "99000"), /^added/);
 });

@@ -451,17 +451,21 @@ export class JobInspector {
         job = { ...job, attempts: failure.attempts, reason: failure.reason };
       }
       job = addFailures(job, entries);
-      if (epoch === ending) return job;
+      // The jobs that had ended include those that a trim had deleted before they ran.
+      if (epoch === ending && job.record) return job;
     }
     // A restored queue starts at the first record, whatever became of the earlier jobs.
     const origin = findOrigin(raftGroup.replica, queue.logId);
     const precedesRestore = !job.record && offset < (origin?.endOffset ?? 0);
-    if (ending !== "unknown" && !precedesRestore) {
+    if (ending === "skipped" && !precedesRestore) {
       return { ...job, isCanceled: true, reason: SKIPPED_REASON };
     }
-    const cause = precedesRestore
-      ? "its record was deleted, and its topic has been restored"
-      : "the queue was reset while too many jobs were waiting";
+    let cause = "its record was deleted, and its queue has been reset";
+    if (precedesRestore) {
+      cause = "its record was deleted, and its topic has been restored";
+    } else if (ending === "unknown") {
+      cause = "the queue was reset while too many jobs were waiting";
+    }
     throw new ProglogError(
       "not_found",
       `Cannot tell whether job ${offset} has run: ${cause}`,

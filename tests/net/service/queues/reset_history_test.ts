@@ -72,3 +72,25 @@ Deno.test("isEntryInUse() keeps the history of resets while it describes a recor
     await client.trim({ log: "mail", before: 1 });
     assert.equal(await isEntryInUse(leader(), entry, signal), false);
   }));
+
+Deno.test("a reset does not turn a job that a trim has deleted into a job that is done", () =>
+  withSweepers(async ({ fixture: { client } }) => {
+    const queue = client.queue("mail");
+    await queue.add(0, { id: "trimmed", delayMs: 1e9, replace: true });
+    await queue.add(1, { id: "done" });
+    const worker = queue.work(() => "sent");
+    await queue.waitFor("done");
+    await worker.close();
+    await client.trim({ log: "mail", before: 2 });
+    await queue.add(2, { id: "later" });
+    const other = queue.work(() => "sent");
+    await queue.waitFor("later");
+    await other.close();
+    await client.cursors.reset({
+      log: "mail",
+      cursor: "workers",
+      start: "latest",
+    });
+    assert.equal(await queue.get("trimmed"), undefined);
+    assert.equal((await queue.get("done")).result, "sent");
+  }));

@@ -44,6 +44,8 @@ export interface EndedJob {
   readonly record?: Uint8Array | undefined;
   /** Whether a retry has given it other data than its record in the log has. */
   readonly isCorrected?: boolean | undefined;
+  /** Whether `attempts` includes some that its letter does not count. */
+  readonly hasDiedBefore?: boolean;
   /** Whether it has been replaced, but still waits in the store of the backup. */
   readonly isStored?: boolean;
 }
@@ -107,13 +109,13 @@ export async function readJobs(
   return { stored: markCorrected(stored, histories), ended };
 }
 
-/** Returns stored jobs with the corrections that their histories record. */
+/** Marks the stored dead jobs that were corrected. An open job keeps its ledger entry. */
 function markCorrected(stored: StoredJobs, histories: Histories): StoredJobs {
   return new Map(
     stored.entries().map(([queue, jobs]) => [
       queue,
       jobs.map((job) =>
-        histories.get(queue)!.get(job.offset)?.death?.isCorrected
+        job.isDead && histories.get(queue)!.get(job.offset)?.death?.isCorrected
           ? { ...job, isCorrected: true }
           : job
       ),
@@ -175,7 +177,9 @@ function toEndedJob(
   }
   if (death.isRetried) return undefined;
   const { attempts, reason } = death;
-  if (letter !== undefined) return { ...letter, attempts };
+  if (letter !== undefined) {
+    return { ...letter, attempts, hasDiedBefore: attempts > letter.attempts };
+  }
   const isDead = lacksLetters && death.letter !== undefined;
   return { offset, attempts, reason, state: isDead ? "dead" : "resolved" };
 }

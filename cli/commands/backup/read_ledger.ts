@@ -6,7 +6,6 @@ import { crc32 } from "../../../core/bytes/crc32.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { DecodedRecord } from "../../../core/log/record/record_walk.ts";
 import { ENTRY_KINDS } from "../../../net/service/ledger/types.ts";
-import { parseEntryKey } from "../../../net/service/queues/outcomes/job_entries.ts";
 import { type Backup, readRecords } from "./ended_jobs.ts";
 
 /** The approximate memory that one shard may take. */
@@ -34,6 +33,8 @@ export interface LedgerSummary {
   readonly kinds: ReadonlySet<string>;
   /** The entries of the schedules and of their authors. */
   readonly schedules: LedgerValues;
+  /** The histories of the resets of its queues. */
+  readonly resets: LedgerValues;
 }
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -46,27 +47,33 @@ export async function summarizeLedgers(
   const byOwner = new Map<LogId, LedgerSummary>();
   const byLedger = new Map<
     LogId,
-    { kinds: Set<string>; schedules: Map<string, Uint8Array> }
+    {
+      kinds: Set<string>;
+      schedules: Map<string, Uint8Array>;
+      resets: Map<string, Uint8Array>;
+    }
   >();
   for (const ownerId of new Set(ownerIds)) {
     const id = backup.contents.sections.logs.ledgers.get(ownerId);
     if (id === undefined) continue;
-    byLedger.set(id, { kinds: new Set(), schedules: new Map() });
+    byLedger.set(id, {
+      kinds: new Set(),
+      schedules: new Map(),
+      resets: new Map(),
+    });
     byOwner.set(ownerId, byLedger.get(id)!);
   }
   for await (const { logId, record } of readRecords(backup, byLedger)) {
-    const { kinds, schedules } = byLedger.get(logId)!;
+    const { kinds, schedules, resets } = byLedger.get(logId)!;
     const key = decoder.decode(record.key);
     if (!record.tombstone) kinds.add(key.charAt(0));
     if (SCHEDULE_KINDS.includes(key.charAt(0))) apply(schedules, key, record);
+    if (key.startsWith(ENTRY_KINDS.resetHistory)) apply(resets, key, record);
   }
   return byOwner;
 }
 
-/**
- * Yields the IDs, outcomes and replacements of the jobs of a log, one shard at a time.
- * The outcome, the failure and the death of a job are in the same shard.
- */
+/** Yields the IDs, outcomes and replacements of the jobs of a log, one shard at a time. */
 export async function* readJobEntries(
   backup: Backup,
   ownerId: LogId,
@@ -85,15 +92,10 @@ export async function* readJobEntries(
     for await (const { record } of readRecords(backup, selected)) {
       const key = decoder.decode(record.key);
       if (!JOB_KINDS.includes(key.charAt(0))) continue;
-      if (hashKey(key) % shardCount === shard) apply(values, key, record);
+      if (crc32(key) % shardCount === shard) apply(values, key, record);
     }
     yield values;
   }
-}
-
-/** Returns a hash that is equal for the entries about the outcome of one job. */
-function hashKey(key: string): number {
-  return parseEntryKey(key)?.offset ?? crc32(key);
 }
 
 function apply(

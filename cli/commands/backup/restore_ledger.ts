@@ -20,11 +20,18 @@ import { RESTORED_ENTRIES_MAX } from "../../../net/service/admin/restore_job_ent
 import { ENTRY_KINDS } from "../../../net/service/ledger/types.ts";
 import {
   decodeDeath,
-  decodeFailure,
   formatEntryKey,
   parseEntryKey,
   POSITION,
 } from "../../../net/service/queues/outcomes/job_entries.ts";
+import {
+  decodeHistory,
+  formatHistoryKey,
+  getEndingEpoch,
+  HISTORY,
+  type History,
+  parseHistoryKey,
+} from "../../../net/service/queues/outcomes/reset_history.ts";
 import {
   CATALOG_ID,
   SCHEDULE,
@@ -43,6 +50,8 @@ import { readState } from "./restore_backup.ts";
 
 /** The size of the entries at which a request is full. */
 const REQUEST_BYTES_MAX = 128 * 1024;
+/** A number of deleted jobs that no queue has. It says that a trim may have deleted a job. */
+const UNREACHABLE_COUNT = Number.MAX_SAFE_INTEGER;
 
 /** The ledger of a topic in a backup, and the restored topic. */
 export interface LedgerRestore extends Backup {
@@ -60,12 +69,14 @@ interface QueuePair {
   readonly partition: number;
   readonly original: QueueState;
   readonly copy: QueueState;
+  /** The jobs that had ended before the resets of the original, if it has had any. */
+  readonly history: History | undefined;
 }
 
 const encoder = new TextEncoder();
 
 /**
- * Restores the IDs, results and last failures of a topic's jobs, with the lifetimes that
+ * Restores the IDs, results, retries and last failures of a topic's jobs, with the lifetimes that
  * they had left. Its queues must exist. Calling it again has no further effect.
  */
 export async function restoreJobEntries(
@@ -73,7 +84,11 @@ export async function restoreJobEntries(
   restore: LedgerRestore,
 ): Promise<void> {
   const { summary, ownerId, name, source } = restore;
-  const kinds = [ENTRY_KINDS.jobId, ENTRY_KINDS.outcome];
+  const kinds = [
+    ENTRY_KINDS.jobId,
+    ENTRY_KINDS.outcome,
+    ENTRY_KINDS.resetHistory,
+  ];
   if (!kinds.some((kind) => summary.kinds.has(kind))) return;
   const target = await readState(client);
   const logId = target.logs.findId(name);
@@ -83,9 +98,15 @@ export async function restoreJobEntries(
       `Cannot restore the job IDs of topic "${name}": it was deleted or renamed`,
     );
   }
+  const send = (values: LedgerValues) =>
+    sendEntries(
+      client,
+      { source, logId },
+      convertEntries(restore, values, target),
+    );
+  await send(summary.resets);
   for await (const values of readJobEntries(restore, ownerId)) {
-    const entries = convertEntries(restore, values, target);
-    await sendEntries(client, { source, logId }, entries);
+    await send(values);
   }
 }
 
@@ -113,7 +134,7 @@ function* convertEntries(
   const shiftMs = target.producers.getClockMsAt(Date.now()) -
     sections.producers.getClockMsAt(head.createdMs);
   for (const [originalKey, stored] of values) {
-    const key = convertKey(originalKey, values, queues);
+    const key = convertKey(originalKey, stored, queues);
     if (key === undefined) continue;
     const { expiresAtMs, offsets, value } = decodeStoredValue(stored);
     const converted = encode(STORED_VALUE, {
@@ -121,16 +142,14 @@ function* convertEntries(
         ? undefined
         : Math.max(Math.floor(expiresAtMs + shiftMs), 0),
       offsets,
-      value: key.startsWith(ENTRY_KINDS.jobId)
-        ? convertPosition(value, queues)
-        : value,
+      value: convertValue(key, value, queues),
     });
     yield encodeRecords([{ key: encoder.encode(key), value: converted }]);
   }
 }
 
 function pairQueues(
-  { contents: { sections }, ownerId, name }: LedgerRestore,
+  { contents: { sections }, summary, ownerId, name }: LedgerRestore,
   target: Sections,
 ): QueuePair[] {
   const copyIds = target.topics.find(name)?.logIds ?? [];
@@ -140,7 +159,12 @@ function pairQueues(
       const logId = copyIds[partition];
       if (logId === undefined) return [];
       const copy = target.queues.get({ logId, name: original.name });
-      return copy === undefined ? [] : [{ partition, original, copy }];
+      if (copy === undefined) return [];
+      const stored = summary.resets.get(
+        formatHistoryKey({ partition, name: original.name }),
+      );
+      const history = stored && decodeHistory(decodeStoredValue(stored).value);
+      return [{ partition, original, copy, history }];
     })
   );
 }
@@ -148,47 +172,73 @@ function pairQueues(
 /** Returns the key of an entry in the target, or undefined if the entry is not copied. */
 function convertKey(
   key: string,
-  values: LedgerValues,
+  stored: Uint8Array,
   queues: readonly QueuePair[],
 ): string | undefined {
   if (key.startsWith(ENTRY_KINDS.jobId)) return key;
   if (key.startsWith(ENTRY_KINDS.replacedJob)) return key;
   const entry = parseEntryKey(key);
-  if (entry === undefined) return undefined;
-  if (entry.kind === "death") {
-    // The queues recreate deaths, but only this entry shows that a job ran with other data.
-    const { isRetried, isCorrected } = decodeDeath(
-      decodeStoredValue(values.get(key)!),
-    );
-    const hasEnded = values.has(formatEntryKey({ ...entry, kind: "outcome" }));
-    if (!isRetried || !isCorrected || !hasEnded) return undefined;
-  }
-  if (entry.kind === "failure") {
-    // Without the entry of its retry, the fatal failure would describe the job as dead.
-    const death = values.get(formatEntryKey({ ...entry, kind: "death" }));
-    const isRetried = death && decodeDeath(decodeStoredValue(death)).isRetried;
-    const { isDead } = decodeFailure(decodeStoredValue(values.get(key)!));
-    if (isRetried && isDead) return undefined;
-  }
-  const pair = queues.find(({ partition, original }) =>
-    partition === entry.partition && original.name === entry.name &&
-    original.epoch === entry.epoch
-  );
-  return pair && formatEntryKey({ ...entry, epoch: pair.copy.epoch });
+  if (entry === undefined) return findPair(queues, parseHistoryKey(key)) && key;
+  // The queues recreate dead jobs. The history of a retried job is only in this entry.
+  const isRecreated = entry.kind === "death" &&
+    !decodeDeath(decodeStoredValue(stored)).isRetried;
+  if (isRecreated) return undefined;
+  const pair = findPair(queues, entry);
+  return pair && findEpoch(pair, entry.offset) === entry.epoch
+    ? formatEntryKey({ ...entry, epoch: pair.copy.epoch })
+    : undefined;
 }
 
-/** Returns the value of an ID entry, with the copies of the queues that it still matches. */
+/** Returns the queue that a parsed key names, if it is restored. */
+function findPair(
+  queues: readonly QueuePair[],
+  key: { readonly partition: number; readonly name: string } | undefined,
+): QueuePair | undefined {
+  return queues.find(({ partition, original }) =>
+    partition === key?.partition && original.name === key.name
+  );
+}
+
+/** Returns the epoch of the entries that describe a job of the original queue. */
+function findEpoch({ original, history }: QueuePair, offset: number): number {
+  const ending = history && offset < original.store.startOffset
+    ? getEndingEpoch(history, offset)
+    : undefined;
+  return typeof ending === "number" ? ending : original.epoch;
+}
+
+/** Returns the value of an entry in the target, where all epochs of a queue become one. */
+function convertValue(
+  key: string,
+  value: Uint8Array,
+  queues: readonly QueuePair[],
+): Uint8Array {
+  if (key.startsWith(ENTRY_KINDS.jobId)) return convertPosition(value, queues);
+  const pair = findPair(queues, parseHistoryKey(key));
+  if (pair?.history === undefined) return value;
+  const { history, copy: { epoch } } = pair;
+  const ranges = history.ranges.map((range) => ({ ...range, epoch }));
+  return encode(HISTORY, { ...history, ranges });
+}
+
+/** Returns the value of an ID entry, with the copies of the queues that it names. */
 function convertPosition(
   value: Uint8Array,
   pairs: readonly QueuePair[],
 ): Uint8Array {
   const position = decode(POSITION, value, "the position of a job");
-  const queues = pairs.filter(({ partition, original }) =>
-    partition === position.partition &&
-    position.queues.some(({ epoch, deletedCount }) =>
-      epoch === original.epoch && deletedCount === original.deletedCount
-    )
-  ).map(({ copy: { epoch, deletedCount } }) => ({ epoch, deletedCount }));
+  const queues = pairs.filter(({ partition }) =>
+    partition === position.partition
+  )
+    .flatMap(({ original, copy }) => {
+      const atAdd = position.queues.find(({ epoch }) =>
+        epoch === original.epoch
+      );
+      if (atAdd === undefined) return [];
+      const hasLostJobs = atAdd.deletedCount !== original.deletedCount;
+      const deletedCount = hasLostJobs ? UNREACHABLE_COUNT : copy.deletedCount;
+      return [{ epoch: copy.epoch, deletedCount }];
+    });
   return encode(POSITION, { ...position, queues });
 }
 

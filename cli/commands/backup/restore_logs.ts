@@ -245,13 +245,13 @@ export async function addJobs(
 
 /**
  * Reports whether a copied dead letter gives a job its restored state. It does not for a
- * replaced job, which becomes resolved although its letter is not. Nor does it show that
- * the job was corrected, which a later restore must know.
+ * replaced job, which becomes resolved although its letter is not. Nor does it show the
+ * earlier deaths of a job, or a correction, which a later restore must know.
  */
 function isDescribedByLetter(
-  { state, letter, isCorrected, record }: EndedJob,
+  { state, letter, isCorrected, hasDiedBefore, record }: EndedJob,
 ): boolean {
-  if (isCorrected && record !== undefined) return false;
+  if (hasDiedBefore || (isCorrected && record !== undefined)) return false;
   return state === "dead" || (state === "resolved" && letter === undefined);
 }
 

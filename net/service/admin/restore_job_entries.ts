@@ -29,6 +29,10 @@ import {
   parseReplacedKey,
   POSITION,
 } from "../queues/outcomes/job_entries.ts";
+import {
+  decodeHistory,
+  parseHistoryKey,
+} from "../queues/outcomes/reset_history.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { raiseForRequest } from "../requests/level_raise.ts";
 import {
@@ -71,7 +75,7 @@ export async function restoreJobEntries(
 ): Promise<void> {
   authorizeRestoredRecords(guard, call.peer, replica.logs.name(ownerId)!);
   const entries = decodeEntries(ownerId, records);
-  if (entries.some(describesReplacement)) {
+  if (entries.some(needsJobStores)) {
     await raiseForRequest({ replica, call }, FEATURES.jobStores);
   }
   await ledgers.create(ownerId, call);
@@ -126,7 +130,7 @@ function decodeEntries(ownerId: LogId, records: Uint8Array): NewEntry[] {
 }
 
 /**
- * Reports whether a record is a valid schedule, or a valid ID, outcome, failure, retry or
+ * Reports whether a record is a valid schedule or history of resets, or a valid ID, outcome, failure, retry or
  * replacement of a job.
  */
 function isJobEntry(key: string, stored: Uint8Array): boolean {
@@ -136,6 +140,7 @@ function isJobEntry(key: string, stored: Uint8Array): boolean {
     if (kind === "outcome") decodeOutcome(entry);
     else if (kind === "failure") decodeFailure(entry);
     else if (kind === "death") return decodeDeath(entry).isRetried;
+    else if (parseHistoryKey(key) !== undefined) decodeHistory(entry.value);
     else if (key.startsWith(ENTRY_KINDS.jobId)) {
       decode(POSITION, entry.value, "the position of a job");
       return entry.offsets.length === 1;
@@ -151,10 +156,11 @@ function isJobEntry(key: string, stored: Uint8Array): boolean {
   }
 }
 
-/** Reports whether an entry uses the layouts that came with the replacement of jobs. */
-function describesReplacement({ key, value: stored }: NewEntry): boolean {
+/** Reports whether an entry uses the layouts that came with the stores of jobs. */
+function needsJobStores({ key, value: stored }: NewEntry): boolean {
   if (!key.startsWith(ENTRY_KINDS.jobId)) {
-    return parseReplacedKey(key) !== undefined;
+    return parseEntryKey(key)?.kind === "death" ||
+      (parseReplacedKey(key) ?? parseHistoryKey(key)) !== undefined;
   }
   const { value } = decodeStoredValue(stored);
   return decode(POSITION, value, "the position of a job").origin !== undefined;

@@ -447,8 +447,12 @@ export class JobInspector {
       };
       if (outcome) return addFailures(addOutcome(job, outcome), entries);
       const failure = entry && decodeFailure(entry);
-      if (failure && !failure.isDead) {
+      if (failure && !(failure.isDead && death)) {
         job = { ...job, attempts: failure.attempts, reason: failure.reason };
+      }
+      if (failure?.isDead && !death && epoch === ending) {
+        return await this.#findUnindexedDeath(job, true) ??
+          { ...job, state: JobState.RESOLVED };
       }
       job = addFailures(job, entries);
       // The jobs that had ended include those that a trim had deleted before they ran.

@@ -15,6 +15,7 @@ import {
   varint,
 } from "../../../../core/bytes/layout.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import { binarySearch } from "../../../../core/collections/binary_search.ts";
 import { QUEUE_RESULT_TTL_MAX_MS } from "../../../../core/limits.ts";
 import {
   ENTRY_KINDS,
@@ -29,7 +30,8 @@ import {
   readEntry,
 } from "./job_entries.ts";
 
-const HISTORY = struct({
+/** The layout of the value of the entry. */
+export const HISTORY = struct({
   /** The offset below which the ranges say nothing. */
   unknownEnd: varint,
   ranges: list(struct({ start: varint, end: varint, epoch: varint })),
@@ -39,7 +41,8 @@ const HISTORY = struct({
 const RANGES_MAX = 10_000;
 const KEY = /^e(\d+) (.*)$/;
 
-type History = ValueOf<typeof HISTORY>;
+/** The jobs that had ended before the resets of a queue. */
+export type History = ValueOf<typeof HISTORY>;
 
 /** A reset of a queue that is about to be committed. */
 interface PendingReset {
@@ -93,12 +96,17 @@ export async function findEndingEpoch(
   { queue, offset }: { readonly queue: QueueState; readonly offset: number },
   signal: AbortSignal,
 ): Promise<number | "skipped" | "unknown"> {
-  const { unknownEnd, ranges } = await readHistory(source, queue, signal);
+  return getEndingEpoch(await readHistory(source, queue, signal), offset);
+}
+
+/** Like `findEndingEpoch`, for a history that has been read. */
+export function getEndingEpoch(
+  { unknownEnd, ranges }: History,
+  offset: number,
+): number | "skipped" | "unknown" {
   if (offset < unknownEnd) return "unknown";
-  const range = ranges.find(({ start, end }) =>
-    offset >= start && offset < end
-  );
-  return range?.epoch ?? "skipped";
+  const range = ranges[binarySearch(ranges, ({ end }) => end > offset)];
+  return range !== undefined && range.start <= offset ? range.epoch : "skipped";
 }
 
 /** Returns the entries of a job whose dead letter is from before a reset, if they are kept. */
@@ -123,6 +131,18 @@ export async function readEarlierDeath(
   return { death, failure };
 }
 
+/** Decodes the value of a history. Throws `corrupt`. */
+export function decodeHistory(value: Uint8Array): History {
+  return decode(HISTORY, value, "the resets of a queue");
+}
+
+/** Returns the key of the history of a queue. */
+export function formatHistoryKey(
+  { partition, name }: { readonly partition: number; readonly name: string },
+): string {
+  return `${ENTRY_KINDS.resetHistory}${partition} ${name}`;
+}
+
 /** Parses the key of a history. Returns undefined for any other key. */
 export function parseHistoryKey(
   key: string,
@@ -141,14 +161,12 @@ async function readHistory(
   const key = toKey(source, queue);
   const entry = source.ledgers.has(key.ownerId) &&
     await source.ledgers.get(key, signal);
-  return entry
-    ? decode(HISTORY, entry.value, "the resets of a queue")
-    : { unknownEnd: 0, ranges: [] };
+  return entry ? decodeHistory(entry.value) : { unknownEnd: 0, ranges: [] };
 }
 
 function toKey({ replica }: JobLedger, { logId, name }: QueueState): LedgerKey {
   const { ownerId, partition } = locateLog(replica, logId);
-  return { ownerId, key: `${ENTRY_KINDS.resetHistory}${partition} ${name}` };
+  return { ownerId, key: formatHistoryKey({ partition, name }) };
 }
 
 /** Splits ascending ranges so that they exclude some offsets. */

@@ -30,7 +30,7 @@ import {
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
@@ -550,6 +550,10 @@ async function openRestoreTarget(
   const info = await findLog(side) ?? await client.logs.create(name, {
     ...inheritLimits("restore", { retentionBytes, retentionMs }),
     labels: createLabels(context, selection),
+  }).catch(async (error) => {
+    // Another run of this restore may have created it meanwhile. Its label tells.
+    if (!isProglogError(error, "already_exists")) throw error;
+    return await findLog(side) ?? Promise.reject(error);
   });
   const position = readPositions(info).find((candidate) =>
     candidate.source === source

@@ -88,3 +88,18 @@ Deno.test("restore --topic does not report a trimmed job as done in a topic with
     );
   }
 });
+
+Deno.test("two concurrent restores of a topic do not advise its removal", async () => {
+  await using cluster = await TestCluster.start();
+  const file = `${cluster.directory}/f`;
+  await run(cluster, "topics create mail --partitions 8");
+  await cluster.client.produce(["a", "b"], { log: "mail" });
+  await run(cluster, `backup take ${file}`);
+  await run(cluster, "topics delete mail --yes");
+  const restore = () =>
+    cluster.run(["backup", "restore", file, "--topic", "mail"]);
+  const results = await Promise.all([restore(), restore()]);
+  assert.ok(results.some(({ code }) => code === 0));
+  for (const { err } of results) assert.doesNotMatch(err, /remove it|mail\//);
+  assert.deepEqual(await cluster.values("mail"), ["a", "b"]);
+});

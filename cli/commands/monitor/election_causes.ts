@@ -625,12 +625,13 @@ function detectDiskProblem(
 }
 
 /** Detects that the old leader's process was stalled, however much later it resumed. */
-function detectStall(
-  { previous, current, timeline }: LeaderChange,
-): CauseWithEvidence | undefined {
+function detectStall(change: LeaderChange): CauseWithEvidence | undefined {
+  const { previous, current, timeline } = change;
+  // The logged duration is a lower bound, so the stall may seem to follow the election.
+  const startMaxMs = hasSteppedDownByItself(change) ? current.timeMs : Infinity;
   const stallEvent = timeline.events.find((event) =>
     event.node === previous.leader && isStallAt(event, current.timeMs) &&
-    event.timeMs - Number(event.fields["took_ms"]) <= current.timeMs
+    event.timeMs - Number(event.fields["took_ms"]) <= startMaxMs
   );
   if (stallEvent === undefined) return undefined;
   const seconds = Number(stallEvent.fields["took_ms"]) / 1_000;
@@ -642,8 +643,21 @@ function detectStall(
 }
 
 /**
- * Describes a loss of contact that nothing else explains. An old leader that has logged
- * that it stepped down was running. Only stalls are evidence of why contact was lost.
+ * Reports whether the old leader gave up its leadership, which shows that it was running.
+ * A leader that has only learned of a later term may have been paused until then.
+ */
+function hasSteppedDownByItself(
+  { previous, nearbyEvents }: LeaderChange,
+): boolean {
+  return nearbyEvents.some(({ message, node, fields }) =>
+    message === LOG_MESSAGES.steppedDown && node === previous.leader &&
+    fields["reason"] !== "higher_term"
+  );
+}
+
+/**
+ * Describes a loss of contact that nothing else explains. Only stalls are evidence of
+ * why contact was lost.
  */
 function describeLostContact(change: LeaderChange): CauseWithEvidence {
   const { previous, current, nearbyEvents } = change;
@@ -652,7 +666,7 @@ function describeLostContact(change: LeaderChange): CauseWithEvidence {
     message === LOG_MESSAGES.steppedDown && node === oldLeader ||
     message === LOG_MESSAGES.campaigning && timeMs <= current.timeMs
   );
-  if (!evidence.some(({ message }) => message === LOG_MESSAGES.steppedDown)) {
+  if (!hasSteppedDownByItself(change)) {
     const cause =
       `the other nodes did not hear from ${oldLeader}, and no log line shows why`;
     return { cause, evidence };

@@ -266,6 +266,27 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
       /majority\. Around that time, b was paused or starved of CPU$/,
     ],
     [
+      "a stall that began before the time that its duration implies",
+      [
+        [104.1, "a", "the process stood still", { took_ms: 3_950 }],
+        [104.2, "a", "stepped down", { reason: "higher_term", term: 2 }],
+      ],
+      /^the process of a stalled for at least 3.95 s/,
+    ],
+    [
+      "that a stall after the loss of the majority is unrelated",
+      [
+        [99.5, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+        [110.5, "a", "the process stood still", { took_ms: 10_000 }],
+      ],
+      /^a was running, but could not reach a majority/,
+    ],
+    [
+      "that a leader which learns of a later term may not have been running",
+      [[103, "a", "stepped down", { reason: "higher_term", term: 2 }]],
+      /^the other nodes did not hear from a/,
+    ],
+    [
       "a partition",
       [[98, "a", "stepped down", { reason: "quorum_lost", term: 1 }]],
       /^a was running, but could not reach a majority/,

@@ -284,7 +284,9 @@ function checkNode(
       `is ${progress.lagRecords} records (${
         formatDuration(Number(progress.lagMs))
       }) behind`,
-      "Check its disk and network; it catches up automatically",
+      hasFullDisk(status)
+        ? "It catches up when its disk accepts writes"
+        : "Check its disk and network; it catches up automatically",
     ));
   }
   return findings;

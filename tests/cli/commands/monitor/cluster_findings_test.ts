@@ -136,3 +136,14 @@ Deno.test("findProblems() does not advise starting a node whose successor runs a
   );
   assert.match(finding.remedy, /`proglog cluster remove old`$/);
 });
+
+Deno.test("findProblems() does not promise that a follower with a full disk catches up", () => {
+  const status = create(GetStatusResponseSchema, {
+    failedChecks: [{ name: "disk_writable", problem: "the disk is full" }],
+  });
+  const progress = { silentMs: 0n, lagMs: 20_000n, lagRecords: 5n };
+  const nodes = [{ name: "n1", role: "voter", status, progress }];
+  const findings = findProblems({ nodes, leader: "n2" } as never, 0);
+  const lag = findings.find(({ problem }) => problem.endsWith("behind"));
+  assert.equal(lag?.remedy, "It catches up when its disk accepts writes");
+});

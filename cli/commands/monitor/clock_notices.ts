@@ -19,6 +19,6 @@ export function listClockNotices({ nodes }: ClusterSnapshot): string[] {
   const jump = formatRoundedDuration(Number(storage.clockJumpMs));
   const remaining = formatDuration(Number(storage.clockJumpRemainingMs));
   return [
-    `${leader.name}: its clock is ${jump} ahead of the trusted time, after a jump, an outage or an idle period. Retention accepts that time in ${remaining}, so correct the clock if it is wrong`,
+    `${leader.name}: its clock is ${jump} ahead of the trusted time, after an outage, an idle period, or a wrong clock on this or an earlier leader. Retention accepts that time in ${remaining}, so correct the clock if it is wrong`,
   ];
 }

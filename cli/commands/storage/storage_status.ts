@@ -25,6 +25,7 @@ import {
   type NodeSnapshot,
   takeClusterSnapshot,
 } from "../../shared/cluster_snapshot.ts";
+import { hasFullDisk } from "../../shared/node_problems.ts";
 import {
   findWrongClocks,
   getClusterTimeMs,
@@ -107,7 +108,7 @@ export function formatStatus(
     "",
     ...formatTable([
       ["NODE", "SEGMENTS", "TO PACK", "LOCAL PACKS", "FREE", "STATE"],
-      ...snapshot.nodes.map(formatNode),
+      ...snapshot.nodes.map((node) => formatNode(node, snapshot)),
     ]),
     ...(findings.length > 0 ? [""] : []),
     ...findings.map(({ node, problem, remedy }) =>
@@ -226,7 +227,9 @@ function formatDeadline(storage: StorageStatus, nowMs: number): string {
   const remainingMs = Number(storage.erasureDeadlineMs) - nowMs;
   return remainingMs < 0
     ? `overdue by ${formatDuration(-remainingMs)}`
-    : `deleted records leave the disks within ${formatDuration(remainingMs)}`;
+    : `deleted records are due to leave the disks within ${
+      formatDuration(remainingMs)
+    }`;
 }
 
 /** Formats the settings as the flags of `proglog backup set`. */
@@ -251,7 +254,10 @@ export function formatExactDuration(value: Milliseconds): string {
   return `${ms / unitMs}${unit}`;
 }
 
-function formatNode({ name, role, status }: NodeSnapshot): string[] {
+function formatNode(
+  { name, role, status }: NodeSnapshot,
+  { leader }: ClusterSnapshot,
+): string[] {
   const storage = status?.storage;
   if (status === undefined || storage === undefined) {
     const state = status ? `version ${status.version}` : "unreachable";
@@ -259,7 +265,10 @@ function formatNode({ name, role, status }: NodeSnapshot): string[] {
   }
   const isBehind = role === "joining" ||
     status.failedChecks.some(({ name }) => name === "caught_up");
-  const idleState = isBehind ? "not caught up" : "up to date";
+  // Without a leader, a node cannot know what it has missed.
+  let idleState = leader === undefined ? "idle" : "up to date";
+  if (isBehind) idleState = "not caught up";
+  if (hasFullDisk(status)) idleState = "cannot write";
   return [
     name,
     formatBytes(storage.segmentBytes),

@@ -57,7 +57,7 @@ function format(
 Deno.test("formatStatus() does not depend on a wrong local clock", () => {
   for (const aheadMs of [45 * DAY_MS, -45 * DAY_MS]) {
     const text = format({ aheadMs }, { aheadMs }, { aheadMs });
-    assert.match(text, /^erasure .* within 5 h$/m);
+    assert.match(text, /^erasure .* due to leave the disks within 5 h$/m);
     assert.doesNotMatch(text, /after the deadline/);
   }
 });
@@ -96,5 +96,27 @@ Deno.test("formatStatus() shows the lag of the backup only as far as the leader 
   assert.match(
     formatBackup({ ...healthy, isLagPartial: true }),
     / at least 3 s behind; /,
+  );
+});
+
+Deno.test("formatStatus() does not call a node up to date without a leader, or with a full disk", () => {
+  const failedChecks = [{ name: "disk_writable", problem: "the disk is full" }];
+  assert.match(format({}, { failedChecks }), /voter, cannot write$/);
+  const status = create(GetStatusResponseSchema, {
+    storage: { isCurrent: true },
+  });
+  const nodes = [{ name: "a", role: "voter", status }];
+  assert.match(formatStatus({ nodes } as never, 0).join("\n"), /voter, idle$/);
+});
+
+Deno.test("formatStatus() names an earlier leader as a cause of a pending clock jump", () => {
+  const status = create(GetStatusResponseSchema, {
+    nowMs: BigInt(Date.now()),
+    storage: { clockJumpMs: BigInt(2 * HOUR_MS) },
+  });
+  const nodes = [{ name: "a", role: "leader", status }];
+  assert.match(
+    formatStatus({ leader: "a", nodes } as never, Date.now()).join("\n"),
+    /^clock +a: .* a wrong clock on this or an earlier leader/m,
   );
 });

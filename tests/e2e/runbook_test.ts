@@ -163,7 +163,7 @@ async function checkNodeDown(cluster: Cluster, run: Run): Promise<void> {
   const [first = "", , third = ""] = cluster.names;
   await cluster.agent(third).stop("SIGKILL");
   await until("the node is reported as down", async () => {
-    return /UNREACHABLE .*silent for/.test(await cluster.run("status"));
+    return /UNREACHABLE .*silent for over/.test(await cluster.run("status"));
   });
   await run({ NODE: third });
   await cluster.untilVoters(cluster.others(third));

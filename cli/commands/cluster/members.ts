@@ -87,7 +87,8 @@ function formatMembersTable(members: Members): string[] {
     address,
     // A plain Serf agent has no RPC address.
     tags["rpc_addr"] ?? "-",
-    `${status === "failed" ? "unreachable" : status} for ${
+    // The node that responds counts from the time at which it learned of the state.
+    `${status === "failed" ? "unreachable" : status} for at least ${
       formatDuration(Number(sinceMs))
     }`,
   ]);

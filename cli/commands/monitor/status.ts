@@ -483,7 +483,7 @@ function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
   if (status === undefined) {
     const downtime = state === "alive" || state === "unknown"
       ? "?"
-      : `${state === "left" ? "left" : "silent"} for ${
+      : `${state === "left" ? "left for" : "silent for over"} ${
         formatDuration(sinceMs)
       }`;
     return [

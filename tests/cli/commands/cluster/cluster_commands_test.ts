@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { AgentOptions } from "../../../../net/agent/agent_config.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
+import { withSecureCluster } from "../../support/secure_cluster.ts";
 import { proglog } from "../../support/proglog.ts";
 
 const MAIN = join(import.meta.dirname ?? ".", "../../../../cli/main.ts");
@@ -72,4 +73,10 @@ Deno.test("gossip keys use - reads the key from stdin", () =>
     const [line] = list.out.split("\n")
       .filter((line) => line.startsWith(key.trim()));
     assert.match(line ?? "", /encrypts on 1$/);
+  }));
+
+Deno.test("members shows a lower bound, and drain --end claims only the end of the drain", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("cluster members", /alive for at least \d/);
+    await expect("cluster drain --end", / is no longer drained$/m);
   }));

@@ -126,7 +126,7 @@ export async function resolveQueues(
     "not_found",
     queues.length > 0
       ? `There is no queue "${queue}" on topic "${name}": it has ${choices}`
-      : `${subject} has no queue: \`proglog queues\` lists all queues`,
+      : `${subject} has no queue that you are permitted to see`,
   );
 }
 

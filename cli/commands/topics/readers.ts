@@ -197,7 +197,9 @@ export async function findCursorReader(
   }
   if (readers.length === 0 && (kind ?? "group") === "group") return undefined;
   if (readers.length === 0) {
-    const message = `There is no such ${kind}: ${quoteName(name)}`;
+    const message = `There is no ${kind} ${
+      quoteName(name)
+    } that you are permitted to see`;
     throw new ProglogError("not_found", message);
   }
   const isMissingGroupMeant = use === "creation" ||

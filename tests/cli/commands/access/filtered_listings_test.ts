@@ -56,3 +56,14 @@ Deno.test("a change by prefix says that permissions may have limited its selecti
     const line = "topics delete --prefix shop- --dry-run";
     assert.doesNotMatch((await run(line, user)).err, note);
   }));
+
+Deno.test("a command does not deny the existence of a queue that permissions hide", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("topics create mail", /created/);
+    await expect("queues set mail", /mail/);
+    const token = await expect("users create a --grant describe:mail", /add/);
+    const user = { env: { PROGLOG_AUTH_TOKEN: token.trim() }, code: 1 };
+    const hidden = /that you are permitted to see/;
+    await expect("queues failures --topic mail", hidden, user);
+    await expect("groups describe mail --kind queue", hidden, user);
+  }));

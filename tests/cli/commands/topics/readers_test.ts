@@ -78,7 +78,7 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
         /^moved cursor c/,
       );
       assert.deepEqual(await readOffsets("c --kind cursor --topic t"), [1, 2]);
-      await expect("groups describe c --kind queue", /no such queue/, {
+      await expect("groups describe c --kind queue", /There is no queue "c"/, {
         code: 1,
       });
     });

@@ -34,7 +34,7 @@ import {
   printNotice,
   toPlainJson,
 } from "../../terminal/output.ts";
-import { formatEntry } from "./entries.ts";
+import { formatCredential, formatEntry } from "./entries.ts";
 
 type Help = Parameters<typeof defineCommand>[1];
 
@@ -194,6 +194,13 @@ function formatOutcome(
   { outcome, entry }: AccessOutcome<SettingInfo>,
   tense: "preview" | "done",
 ): string {
+  if (outcome === "removed" && tense === "preview" && "isRevoked" in entry) {
+    return `would revoke: ${formatCredential(entry)}`;
+  }
+  const isEnabled = entry.kind === "user" && entry.state === "enabled";
+  if (outcome === "updated" && isEnabled) {
+    return `${VERBS[outcome][tense]}: ${formatEntry(entry)} enabled`;
+  }
   const text =
     outcome === "removed" && (entry.kind === "user" || entry.kind === "role")
       ? entry.kind === "user"

@@ -216,6 +216,6 @@ async function requireUser(
     "not_found",
     `User ${
       quoteName(subject)
-    } does not exist; \`proglog users create\` creates one`,
+    } does not exist in the cluster's state; \`proglog users create\` creates one`,
   );
 }

@@ -59,21 +59,26 @@ export function formatEntry(
   nowMs: number = -Infinity,
 ): string {
   switch (entry.kind) {
-    case "token":
-      return `token ${entry.id}${
-        entry.subject && ` of ${encodeName(entry.subject)}`
-      }, ${formatValidity(entry, nowMs)}`;
     case "password":
       return `password of ${encodeName(entry.subject)} for ${entry.mechanism}`;
+    case "token":
     case "certificate": {
       const validity = formatValidity(entry, nowMs);
-      return `certificate ${entry.keyId} of ${encodeName(entry.subject)}${
-        validity && `, ${validity}`
-      }`;
+      return `${formatCredential(entry)}${validity && `, ${validity}`}`;
     }
     default:
       return formatRule(entry);
   }
+}
+
+/** Names a token or a certificate, and its subject. */
+export function formatCredential(
+  entry: InfoOf<"token" | "certificate">,
+): string {
+  const id = entry.kind === "token" ? entry.id : entry.keyId;
+  return `${entry.kind} ${id}${
+    entry.subject && ` of ${encodeName(entry.subject)}`
+  }`;
 }
 
 /** Describes whether a credential is valid, and until when. It is empty if that is unknown. */

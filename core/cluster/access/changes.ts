@@ -63,7 +63,11 @@ export class Draft {
     if (operation === "remove") {
       if (stored !== undefined) return this.#remove(stored);
       if (entry.kind !== "user") return;
-      throw changeError("not_found", entry, "it does not exist");
+      throw changeError(
+        "not_found",
+        entry,
+        "it does not exist in the cluster's state",
+      );
     }
     if (operation === "put" || stored === undefined) return this.#put(entry);
     if (entry.kind === "user" && this.#isDeleted(entry.subject)) {

@@ -45,7 +45,7 @@ export function planChanges(
       "not_found",
       `Cannot change ${
         describeEntry(resolved[index]!.entry)
-      }: it does not exist`,
+      }: it does not exist in the cluster's state`,
       { details: { change: index } },
     );
   }

@@ -402,3 +402,18 @@ Deno.test("users list shows the subjects that are not users, with their source",
     assert.deepEqual(users.map(({ subject }) => subject), ["shop"]);
     assert.deepEqual(others[0], { subject: "carol", source: "grant" });
   }));
+
+Deno.test("users commands describe a subject of the policy file, an enabled user and a dry run", () =>
+  withSecureCluster(async ({ expect }) => {
+    const absent = /does not exist in the cluster's state/;
+    for (const command of ["delete", "enable", "token create"]) {
+      await expect(`users ${command} root`, absent, FAILS);
+    }
+    await expect("users create shop", /added/);
+    await expect("users disable shop", /changed/);
+    await expect("users enable shop", /changed: user shop enabled/);
+    await expect(
+      "users token revoke shop --dry-run",
+      /^would revoke: token \w+ of shop$/m,
+    );
+  }));

@@ -28,6 +28,9 @@ const COMMAND = new RegExp(
   `(?<=\`|\\| )proglog (?:${PATHS.join("|")})\\b`,
   "g",
 );
+/** The advice of an error that denies a request. */
+const DENIAL_ADVICE =
+  /(?:To allow it|As an administrator), run `proglog access grant /;
 
 /**
  * Returns the flags for the target, which is at `addrs`. They repeat what the command line has
@@ -85,6 +88,13 @@ export function addOwnFlags(message: string, command: ClientCommand): string {
   if (!keys.some((key) => optionSource(command, key) === "cli")) return message;
   const addrs = command.opts().addr.map(formatEndpoint);
   const flags = readTargetFlags(command, { to: undefined, addrs });
+  // The context has the credentials of the denied user, which cannot make the grant.
+  const usesContext = flags.identity === "" &&
+    flags.cluster.includes(" --context ");
+  if (usesContext && DENIAL_ADVICE.test(message)) {
+    const cluster = formatFlag("addr", addrs.join(","));
+    return addTargetFlags(message, { cluster, identity: "" });
+  }
   return addTargetFlags(message, flags);
 }
 

@@ -5,6 +5,7 @@ import {
   CONFIRMED,
   PAUSE_LABEL,
 } from "../../../core/cluster/logs/retention_pause.ts";
+import { withSecureCluster } from "../support/secure_cluster.ts";
 import { TestCluster } from "../support/cluster.ts";
 
 Deno.test("addTargetFlags() puts the flags before the arguments of each command", () => {
@@ -40,3 +41,14 @@ Deno.test("an error and doctor repeat the address of their command line", async 
   const { out } = await run(`doctor ${flag}`);
   assert.ok(out.includes(`topics release ${flag} --all`), out);
 });
+
+Deno.test("a denial does not advise a grant in the context of the denied user", () =>
+  withSecureCluster(async ({ expect, address }) => {
+    const token = await expect("users create a --grant consume:shop", /add/);
+    await expect(`config context add mine addr=${address}`, /mine/);
+    await expect(
+      "status --context mine",
+      /`proglog access grant --addr \S+ a describe:cluster`/,
+      { env: { PROGLOG_AUTH_TOKEN: token.trim() }, code: 1 },
+    );
+  }));

@@ -2,7 +2,7 @@
  * Resolves connection settings to addresses and certificate files. The command
  * line and the client library share these rules.
  */
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { type Endpoint, parseEndpoint } from "../../core/address.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
@@ -73,7 +73,7 @@ export interface CertificateSettings {
 /**
  * Returns the TLS files to connect with. A configured certificate path takes
  * precedence over a client name. Throws `not_found` if the default directory
- * contains only an agent's certificates.
+ * has a CA certificate, but not the default client certificate.
  */
 export function selectCertificate(
   { files, isDefault, name, configDirectory }: CertificateSettings,
@@ -105,7 +105,9 @@ function rejectAgentDirectory(certFile: string): void {
   if (!pathExists(clientCertificatePaths(directory).caFile)) return;
   throw new ProglogError(
     "not_found",
-    `Cannot find a client certificate: ${directory} contains only an agent's certificates`,
+    `Cannot find a client certificate: ${directory} has a CA certificate, but no ${
+      basename(certFile)
+    }`,
     { details: { path: certFile, kind: "client_certificate" } },
   );
 }

@@ -116,7 +116,7 @@ Deno.test("useLocalAgent() reports the agent's directory if there is no client c
   const command = await machine.command();
   assert.throws(() => readClientOptions(command), {
     code: "not_found",
-    message: /agents contains only an agent's certificates/,
+    message: /agents has a CA certificate, but no root-client.pem/,
   });
 });
 
@@ -209,6 +209,6 @@ Deno.test("readClientOptions() reports a config directory that has no client cer
   command.setOptionValueWithSource("tlsCertFile", path, "default");
   assert.throws(() => readClientOptions(command), {
     code: "not_found",
-    message: /contains only an agent's certificates/,
+    message: /has a CA certificate, but no root-client.pem/,
   });
 });

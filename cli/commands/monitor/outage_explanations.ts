@@ -150,11 +150,24 @@ function describeOutage(
       evidence,
     };
   }
+  const cause = findCause(outage, timeline);
+  // A node that returns from a partition spreads its reports about the healthy nodes.
+  if (isBrief(outage) && cause.isCauseUnknown) {
+    return {
+      timeMs: start.timeMs,
+      incident:
+        `${outage.node} was reported as failed, and responded within a second`,
+      cause:
+        "either it or the node that first reported it may have been cut off",
+      isCauseUnknown: true,
+      evidence,
+    };
+  }
   const verb = end === undefined ? "became" : "was";
   return {
     timeMs: start.timeMs,
     incident: `${outage.node} ${verb} unreachable${duration}`,
-    ...findCause(outage, timeline),
+    ...cause,
     evidence,
   };
 }

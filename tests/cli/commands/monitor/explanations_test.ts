@@ -814,3 +814,19 @@ Deno.test("explain() lists the graceful stop of a follower", () => {
     "c was away for at least 30 s: it was shut down gracefully, or removed from the cluster",
   ]);
 });
+
+Deno.test("explain() does not take a refuted report of a failure for an outage", () => {
+  const lines: Line[] = [
+    [50, "b", "member failed", { member: "c" }],
+    [50.002, "a", "member failed", { member: "c" }],
+    [50.008, "b", "member join", { member: "c" }],
+  ];
+  const events = lines.map(([atS, node, message, fields = {}]) => (
+    { timeMs: atS * 1_000, node, message, fields }
+  ));
+  const startedMs = new Map([["a", 0], ["b", 0], ["c", 0]]);
+  assert.deepEqual(
+    explain({ events, startedMs }).map(({ incident }) => incident),
+    ["c was reported as failed, and responded within a second"],
+  );
+});

@@ -9,6 +9,7 @@ import {
 import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import {
   type ArchivedState,
@@ -25,6 +26,9 @@ const CHOICES_MAX = 10;
 /** The source ID of a restore: the cluster, the entry, the kind or time of the backup, and a log. */
 const SOURCE_ID = /-(\d+)-(?:archive|\d+)\.\d+$/;
 
+/** A function that returns the name of a log in the running cluster, if it exists there. */
+export type LiveNames = (id: LogId) => string | undefined;
+
 /** A topic that had a name after another one. */
 interface Successor {
   readonly partitions: readonly LogState[];
@@ -35,11 +39,14 @@ interface Successor {
 /**
  * Throws if other topics of the same name were deleted shortly before, unless later ones
  * have all their data. A later one may be a replacement, or the restore of an old state.
+ * A topic that still exists under another name does not count.
  */
 export async function checkUnambiguous(
   state: ArchivedState,
   name: string,
-  options: RestoreReadOptions,
+  { getLiveName, ...options }: RestoreReadOptions & {
+    readonly getLiveName: LiveNames;
+  },
 ): Promise<void> {
   const choices = [describeChoice(state, name)];
   const successors: Successor[] = [];
@@ -53,7 +60,7 @@ export async function checkUnambiguous(
       hasAllRecords(partitions, { originals, sections }) &&
       findLastJobChange(originals, sections) <= sourceIndex
     );
-    if (!isCovered) {
+    if (!isCovered && getLiveName(originals[0]!.id) === undefined) {
       choices.unshift(describeChoice(earlier, name));
     }
     found = await findEarlierState(earlier, name, options);

@@ -553,7 +553,9 @@ async function openRestoreTarget(
   }).catch(async (error) => {
     // Another run of this restore may have created it meanwhile. Its label tells.
     if (!isProglogError(error, "already_exists")) throw error;
-    return await findLog(side) ?? Promise.reject(error);
+    const created = await findLog(side);
+    if (created === undefined) throw error;
+    return created;
   });
   const position = readPositions(info).find((candidate) =>
     candidate.source === source

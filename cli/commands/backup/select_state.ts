@@ -9,6 +9,7 @@ import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";
 import { findDeadLetterLog } from "../../../core/cluster/queues/dead_letter_log.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import {
   type ArchivedState,
@@ -25,7 +26,9 @@ import {
   EARLIER_POINTS_MAX,
   findRecentState,
   listPartitions,
+  type LiveNames,
 } from "./earlier_topics.ts";
+import { readState } from "./restore_backup.ts";
 import { formatIsoTime } from "../../../core/text/iso_time.ts";
 import { formatRecordCount } from "../../text/units.ts";
 
@@ -42,52 +45,105 @@ export async function readDeletedState(
   names: readonly string[],
   options: RestoreReadOptions,
 ): Promise<ArchivedState> {
-  const liveIds = await findLiveIds(client, names);
-  if (client.clusterId !== options.clusterId) liveIds.clear();
-  else await waitForArchive(options, await requireProgress(client));
-  const last = await findState(names, liveIds, options);
+  const getLiveName = await readLiveNames(client, options);
+  const { state: last, skipped } = await findState(names, getLiveName, options);
   if (names.length > 1) {
     for (const name of names) {
-      checkSameProgress(name, last, await findState([name], liveIds, options));
+      const own = await findState([name], getLiveName, options);
+      checkSameProgress(name, last, own.state);
     }
   }
   const state = await includeDeadJobs(last, names, options);
-  for (const name of names) await checkUnambiguous(state, name, options);
+  for (const name of names) {
+    await checkUnambiguous(state, name, { ...options, getLiveName });
+  }
   const deleted = names.filter((name) =>
-    !liveIds.has(state.sections.logs.findId(name)!)
+    getLiveName(state.sections.logs.findId(name)!) === undefined
   );
   await settleDeleted(client, { state, names: deleted }, options);
-  // A name counts on both sides if its topic was deleted and then created again.
-  const isNameReused = deleted.length + liveIds.size > names.length;
-  if (isNameReused) {
+  if (!await reportRenames(last, names, options) && skipped !== undefined) {
+    const other = names.includes(skipped)
+      ? "the current one of that name, which --to 0s selects"
+      : `the one that is now named ${skipped}`;
+    const time = formatIsoTime(state.timeMs);
     printNotice(
-      `restoring the topic that was deleted at ${
-        formatIsoTime(state.timeMs)
-      }, not the current one of that name, which --to 0s selects`,
+      `restoring the topic that was deleted at ${time}, not ${other}`,
     );
   }
   return state;
 }
 
-/** Resolves to the last state with deleted topics of all these names, or else with any. */
+/** Reads the logs of the archive's cluster, and then waits until the archive has caught up. */
+async function readLiveNames(
+  client: ProglogClient,
+  options: RestoreReadOptions,
+): Promise<LiveNames> {
+  if (client.clusterId !== options.clusterId) return () => undefined;
+  const { logs } = await readState(client).catch((error) => {
+    throw isProglogError(error, "permission_denied") ? uncheckedError() : error;
+  });
+  const progress = await readProgress(client);
+  if (progress === undefined) throw uncheckedError();
+  await waitForArchive(options, progress);
+  return (id) => logs.name(id);
+}
+
+/**
+ * Resolves to the last state with deleted topics of all these names, or else with any.
+ * `skipped` is the current name of a topic that had one of the names later.
+ */
 async function findState(
   names: readonly string[],
-  liveIds: ReadonlySet<number>,
+  getLiveName: LiveNames,
   options: RestoreReadOptions,
-): Promise<ArchivedState> {
-  const hasAllExcept =
-    (excluded: ReadonlySet<number>) => ({ logs }: Sections): boolean =>
-      names.every((name) => {
-        const id = logs.findId(name);
-        return id !== undefined && !excluded.has(id) &&
-          !isBeingRestored(logs.settings(id)!);
-      });
-  const state = await findLastState(hasAllExcept(liveIds), options) ??
-    (liveIds.size > 0
-      ? await findLastState(hasAllExcept(new Set()), options)
-      : undefined);
+): Promise<{ state: ArchivedState; skipped?: string | undefined }> {
+  const findIds = ({ logs }: Sections): (LogId | undefined)[] =>
+    names.map((name) => {
+      const id = logs.findId(name);
+      return id === undefined || isBeingRestored(logs.settings(id)!)
+        ? undefined
+        : id;
+    });
+  const seen = new Set<LogId>();
+  const deleted = await findLastState((sections) => {
+    const ids = findIds(sections);
+    for (const id of ids) if (id !== undefined) seen.add(id);
+    return ids.every((id) => id !== undefined && getLiveName(id) === undefined);
+  }, options);
+  if (deleted !== undefined) {
+    const skipped = [...seen].flatMap((id) => getLiveName(id) ?? []);
+    return {
+      state: deleted,
+      skipped: skipped.find((name) => names.includes(name)) ?? skipped[0],
+    };
+  }
+  const state = seen.size > 0
+    ? await findLastState((it) => !findIds(it).includes(undefined), options)
+    : undefined;
   if (state === undefined) throw notArchivedError(names);
-  return state;
+  return { state };
+}
+
+/** Names the topics that the entry after a state renames. Resolves to whether there are any. */
+async function reportRenames(
+  { sections: { logs }, lastIndex, archivedIndex }: ArchivedState,
+  names: readonly string[],
+  options: RestoreReadOptions,
+): Promise<boolean> {
+  if (lastIndex >= archivedIndex) return false;
+  const target = { kind: "entry", index: lastIndex + 1 } as const;
+  const next = (await readArchivedState({ ...options, target })).sections.logs;
+  const renames = names.map((from) => ({
+    from,
+    to: next.name(logs.findId(from)!),
+  }))
+    .filter(({ from, to }) => to !== undefined && to !== from);
+  for (const { from, to } of renames) {
+    printNotice(
+      `topic ${from} was then renamed to ${to}, which may have later records`,
+    );
+  }
+  return renames.length > 0;
 }
 
 /**
@@ -299,10 +355,8 @@ async function readProgress(
   }
 }
 
-async function requireProgress(client: ProglogClient): Promise<Progress> {
-  const progress = await readProgress(client);
-  if (progress !== undefined) return progress;
-  throw new ProglogError(
+function uncheckedError(): ProglogError {
+  return new ProglogError(
     "permission_denied",
     "Cannot check that the archive is up to date without the permission admin; pass a time before the deletion with --to",
   );

@@ -542,3 +542,29 @@ Deno.test("restore URL --topic offers an earlier topic whose job data a stale re
     );
   }
 });
+
+Deno.test("restore URL --topic prefers a deleted topic to one that was renamed", async () => {
+  await using cluster = await TestCluster.start();
+  const url = await enableArchive(cluster);
+  await waitForArchive(cluster, url);
+  const restore = `backup restore ${url} --topic`;
+  await cluster.create("pay", "old");
+  await run(cluster, "topics delete pay --yes");
+  await cluster.create("pay", "new");
+  await run(cluster, "topics rename pay aside");
+  assert.match(
+    await run(cluster, `${restore} pay`),
+    /deleted at .*, not the one that is now named aside/,
+  );
+  assert.deepEqual(await read(cluster, "pay"), ["0 old"]);
+
+  await cluster.create("first", "a");
+  await run(cluster, "topics rename first second");
+  await cluster.client.produce(["b"], { log: "second" });
+  await run(cluster, "topics delete second --yes");
+  assert.match(
+    await run(cluster, `${restore} first`),
+    /first was then renamed to second, which may have later records/,
+  );
+  assert.deepEqual(await read(cluster, "first"), ["0 a"]);
+});

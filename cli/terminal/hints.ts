@@ -70,6 +70,9 @@ export function findHint(error: ProglogError, commandName = ""): string {
     const hint = findAccessHint(error);
     if (hint !== undefined) return hint;
   }
+  if (error.code === "unauthenticated" && isTokenLiveLocally(error.message)) {
+    return "By this machine's clock, the token is still valid. `proglog status` shows whether the node's clock is wrong";
+  }
   const { kind = "", directory = "DIR", flags = "" } = error.details;
   // Only some tables have holders and quotas. The message has the remedy of the others.
   const hasQuotas = TABLE_NAMES.some((name) => name === error.details["table"]);
@@ -85,6 +88,12 @@ export function findHint(error: ProglogError, commandName = ""): string {
     return `${hint}; --consistency local reads from one node, unless its access rules have expired`;
   }
   return hint.replace("DIR", `${directory}`).replace("FLAGS", `${flags}`);
+}
+
+/** Reports whether a node has rejected a token that has not expired by the local clock. */
+function isTokenLiveLocally(message: string): boolean {
+  const [, until = ""] = /was valid until (\S+),/.exec(message) ?? [];
+  return Date.parse(until) > Date.now();
 }
 
 /** Returns the hint for an archive that this command has failed to reach by itself. */

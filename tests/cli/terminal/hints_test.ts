@@ -50,3 +50,15 @@ Deno.test("chooseError() reports a closed handshake rather than a stopped node, 
   assert.equal(chooseError(closed, refused), closed);
   assert.equal(chooseError(refused, closed), closed);
 });
+
+Deno.test("findHint() points to the clock if a token has expired only on the node", () => {
+  const hint = (until: string) =>
+    findHint(
+      new ProglogError(
+        "unauthenticated",
+        `The token has expired: that of "a" was valid until ${until}, and this node's time is 2999-02-01T00:00:00.000Z`,
+      ),
+    );
+  assert.match(hint("2999-01-01T00:00:00.000Z"), /the node's clock is wrong/);
+  assert.match(hint("2001-01-01T00:00:00.000Z"), /or a valid token/);
+});

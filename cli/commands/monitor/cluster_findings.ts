@@ -107,9 +107,12 @@ export function formatQuorum({ nodes }: ClusterSnapshot): string {
 export function describeFailingWrites(
   { nodes }: ClusterSnapshot,
 ): string | undefined {
-  const { name, status } = nodes.find(({ role }) => role === "leader") ?? {};
-  const names = status &&
-    (hasFullDisk(status) ? name : findFullFollowers(status));
+  const { status } = nodes.find(({ role }) => role === "leader") ?? {};
+  if (status === undefined) return undefined;
+  const full = nodes.filter(({ status }) => status && hasFullDisk(status));
+  const names = hasFullDisk(status)
+    ? full.map(({ name }) => name).join(", ")
+    : findFullFollowers(status);
   return names && `writes fail, because the disk is full on ${names}`;
 }
 

@@ -357,7 +357,7 @@ Deno.test("evaluateHealth() says that writes fail if the leader rejects them", (
   assert.match(summarize({}, FULL, {}), /; a leads$/);
   assert.match(
     summarize(FULL, FULL, FULL),
-    /; a leads; writes fail, because the disk is full on a$/,
+    /; a leads; writes fail, because the disk is full on a, b, c$/,
   );
 });
 

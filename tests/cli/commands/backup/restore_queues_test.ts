@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
 import { TransactionalProducer } from "../../../support/transactional_producer.ts";
 import { TestCluster } from "../../support/cluster.ts";
+import { replace } from "../../support/proglog.ts";
 
 async function run(cluster: TestCluster, line: string): Promise<string> {
   const { code, out, err } = await cluster.run(line.split(" "));
@@ -89,17 +90,19 @@ Deno.test("restore --topic does not report a trimmed job as done in a topic with
   }
 });
 
-Deno.test("two concurrent restores of a topic do not advise its removal", async () => {
+Deno.test("restore --topic continues if a concurrent run creates the partitions first", async () => {
   await using cluster = await TestCluster.start();
   const file = `${cluster.directory}/f`;
-  await run(cluster, "topics create mail --partitions 8");
+  await run(cluster, "topics create mail --partitions 2");
   await cluster.client.produce(["a", "b"], { log: "mail" });
   await run(cluster, `backup take ${file}`);
   await run(cluster, "topics delete mail --yes");
-  const restore = () =>
-    cluster.run(["backup", "restore", file, "--topic", "mail"]);
-  const results = await Promise.all([restore(), restore()]);
-  assert.ok(results.some(({ code }) => code === 0));
-  for (const { err } of results) assert.doesNotMatch(err, /remove it|mail\//);
+  const logs = Object.getPrototypeOf(cluster.client.logs);
+  const { create } = logs;
+  const undo = replace(logs, "create", async function (...args) {
+    await create.apply(this, args);
+    return await create.apply(this, args);
+  });
+  await run(cluster, `backup restore ${file} --topic mail`).finally(undo);
   assert.deepEqual(await cluster.values("mail"), ["a", "b"]);
 });

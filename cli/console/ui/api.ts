@@ -40,6 +40,30 @@ function post(method: string, request: object, options: CallOptions) {
 }
 
 /**
+ * Maximum number of running calls that may wait for a leader. A browser opens only six
+ * connections to the console, and the status of the nodes must not wait for one.
+ */
+const LEADER_CALLS_MAX = 3;
+/** The method that lists the nodes. Any node responds to it at once. */
+export const GET_SERVERS = "log.v1.Log/GetServers";
+let leaderCallCount = 0;
+/** The functions that start the waiting calls, in order. */
+const waitingCalls: (() => void)[] = [];
+
+/** Runs a call that may wait for a leader, as soon as few enough others are running. */
+async function runInTurn(send: () => Promise<Response>): Promise<Response> {
+  if (leaderCallCount < LEADER_CALLS_MAX) leaderCallCount += 1;
+  else await new Promise<void>((resolve) => waitingCalls.push(resolve));
+  try {
+    return await send();
+  } finally {
+    const startNext = waitingCalls.shift();
+    if (startNext === undefined) leaderCallCount -= 1;
+    else startNext();
+  }
+}
+
+/**
  * Makes a unary call and returns the response. Throws a `CallError` if the call
  * fails. The user must confirm a call that raises the feature level.
  */
@@ -48,7 +72,9 @@ export async function call<Result>(
   request: object = {},
   options: CallOptions = {},
 ): Promise<Result> {
-  const response = await post(method, request, options);
+  const send = () => post(method, request, options);
+  const needsLeader = options.node === undefined && method !== GET_SERVERS;
+  const response = await (needsLeader ? runInTurn(send) : send());
   if (response.ok) return await response.json();
   const error = await readError(response);
   const raise = LEVEL_RAISE_PATTERN.exec(error.message)?.[1];

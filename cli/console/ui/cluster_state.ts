@@ -3,7 +3,7 @@
  * samples for the charts.
  */
 import { useEffect, useState } from "preact/hooks";
-import { call, isDenied } from "./api.ts";
+import { call, GET_SERVERS, isDenied } from "./api.ts";
 import type {
   LogStatus,
   NodeStatus,
@@ -101,7 +101,7 @@ export function useCluster(): Cluster {
 async function fetchCluster(previous: Cluster): Promise<Cluster> {
   try {
     const { servers } = await call<{ servers: Server[] }>(
-      "log.v1.Log/GetServers",
+      GET_SERVERS,
     );
     const statuses = await Promise.all(servers.map(fetchStatus));
     const responding = statuses.filter((status) => status !== undefined);

@@ -1,0 +1,25 @@
+/** Tests the RPC client of the console's page. */
+import assert from "node:assert/strict";
+import { call, GET_SERVERS } from "../../../cli/console/ui/api.ts";
+import { replace } from "../support/proglog.ts";
+
+Deno.test("call() leaves connections for the status of nodes while other calls wait for a leader", async () => {
+  const election = Promise.withResolvers<void>();
+  const sent = [];
+  const undo = replace(globalThis, "fetch", async (path) => {
+    sent.push(path);
+    if (path === "/List") await election.promise;
+    return Response.json({});
+  });
+  try {
+    const listings = Array.from({ length: 8 }, () => call("List"));
+    await call(GET_SERVERS);
+    await call("GetStatus", {}, { node: "a:8400" });
+    assert.equal(sent.filter((path) => path === "/List").length, 3);
+    election.resolve();
+    await Promise.all(listings);
+    assert.equal(sent.length, 10);
+  } finally {
+    undo();
+  }
+});

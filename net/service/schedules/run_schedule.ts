@@ -24,7 +24,12 @@ import type { RaftGroup } from "../raft_group.ts";
 import { admitAppend, type Append } from "../records/admit_append.ts";
 import { toProposal } from "../records/produce.ts";
 import { distribute } from "../topic_records/distribute.ts";
-import { followClock, parseOccurrences, selectDue } from "./occurrences.ts";
+import {
+  followClock,
+  isClockBehind,
+  parseOccurrences,
+  selectDue,
+} from "./occurrences.ts";
 import {
   readSchedule,
   type ScheduleRef,
@@ -37,6 +42,8 @@ import { type IndexItem, toIndexKey } from "./schedule_index.ts";
 
 /** Maximum number of jobs in one write, which keeps it below the size limit. */
 const JOBS_PER_WRITE_MAX = 32;
+/** Maximum number of occurrences that `findNextMs` looks up. */
+const EARLY_RUNS_MAX = 200;
 
 /** The state of a schedule after a run, and the occurrences that the run covers. */
 interface Run extends StoredSchedule {
@@ -136,6 +143,32 @@ async function addExtraJob(
     toScheduleEntry(run, schedule),
   ]);
   return true;
+}
+
+/**
+ * Returns the first occurrence that a schedule has not run, or 0 if there is none. A clock
+ * that was ahead has run some early. If those are too many, it assumes that all have run.
+ */
+export async function findNextMs(
+  raftGroup: RaftGroup,
+  { ownerId, id, definition, progress }: ScheduleRef & StoredSchedule,
+  signal: AbortSignal,
+): Promise<number> {
+  const { clock, timeSlicer } = raftGroup;
+  const occurrences = parseOccurrences(definition);
+  const { handledMs, rewoundFromMs } = followClock(progress, clock.wallMs());
+  let nextMs = occurrences.after(handledMs);
+  for (let count = 0; nextMs <= rewoundFromMs; count++) {
+    if (count === EARLY_RUNS_MAX || !isClockBehind(rewoundFromMs, nextMs)) {
+      nextMs = occurrences.after(rewoundFromMs);
+      break;
+    }
+    const jobRef = { ownerId, id: toJobId(id, nextMs) };
+    if (await findLiveJob(raftGroup, jobRef, signal) === undefined) break;
+    nextMs = occurrences.after(nextMs);
+    await timeSlicer.yieldIfDue();
+  }
+  return nextMs === Infinity ? 0 : nextMs;
 }
 
 /** Plans a run at `nowMs`. Its progress is that of `schedule` if there is nothing to store. */

@@ -40,7 +40,12 @@ import {
 import type { Call } from "../types.ts";
 import { expandSteps, findDialectConflict } from "./cron_dialects.ts";
 import { invalidCronError, parseOccurrences } from "./occurrences.ts";
-import { runScheduleNow, toJobs, writeEntries } from "./run_schedule.ts";
+import {
+  findNextMs,
+  runScheduleNow,
+  toJobs,
+  writeEntries,
+} from "./run_schedule.ts";
 import { readAuthor, toAuthorEntry, toAuthorKey } from "./schedule_authors.ts";
 import {
   CATALOG_ID,
@@ -165,7 +170,11 @@ async function putSchedule(
       markUnread(schedules, ref, nowMs);
     }
     if (entries.length > 0) await writeEntries(raftGroup, [], entries);
-    return { changed, nextMs: schedule && getNextMs(schedule) };
+    return {
+      changed,
+      nextMs: schedule &&
+        await findNextMs(raftGroup, { ...ref, ...schedule }, call.signal),
+    };
   });
 }
 
@@ -319,11 +328,6 @@ function checkRoom(
   );
 }
 
-function getNextMs({ definition, progress }: StoredSchedule): number {
-  const nextMs = parseOccurrences(definition).after(progress.handledMs);
-  return nextMs === Infinity ? 0 : nextMs;
-}
-
 async function listSchedules(
   raftGroup: RaftGroup,
   { signal }: Call,
@@ -334,7 +338,8 @@ async function listSchedules(
   const schedules = [];
   for await (const schedule of scanSchedules(ledgers, ownerId, signal)) {
     const author = await readAuthor(ledgers, schedule, signal);
-    schedules.push({ ...describe(raftGroup, schedule), author });
+    const nextMs = await findNextMs(raftGroup, schedule, signal);
+    schedules.push({ ...describe(raftGroup, schedule), nextMs, author });
     await timeSlicer.yieldIfDue();
   }
   return { schedules };
@@ -355,7 +360,6 @@ function describe(
     },
     lastMs,
     lastJobId: lastMs === 0 ? "" : toJobId(id, lastMs),
-    nextMs: getNextMs(stored),
     error: schedules.get(toIndexKey(stored))?.failure?.message,
   };
 }

@@ -53,3 +53,19 @@ Deno.test("ScheduleTimer reads the schedules again after a restore", () =>
     await fixture.sleep(2_000);
     assert.ok(readCount > 0);
   }));
+
+Deno.test("ListSchedules does not announce an occurrence that a wrong clock has run early", () =>
+  withSchedule(async ({ client, fixture, queue }) => {
+    const { clock } = fixture.cluster.leader.group;
+    const wallMs = clock.wallMs.bind(clock);
+    const HOUR_MS = 3_600_000;
+    const firstMs = (Math.floor(wallMs() / HOUR_MS) + 1) * HOUR_MS;
+    await queue.schedule("tick", { everyMs: HOUR_MS, missed: "all", data: 1 });
+    clock.wallMs = () => wallMs() + 3 * HOUR_MS;
+    await fixture.sleep(3_000);
+    clock.wallMs = wallMs;
+    await fixture.sleep(3_000);
+    assert.equal((await read(client, TOPIC)).length, 3);
+    const [{ nextMs }] = await client.queues.schedules(TOPIC);
+    assert.equal(nextMs, firstMs + 3 * HOUR_MS);
+  }));

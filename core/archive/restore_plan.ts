@@ -129,11 +129,14 @@ export class RestoreCut {
     if (target.kind !== "time" || other === undefined) {
       return { lastIndex: this.#lastIndex, timeMs: this.#timeMs };
     }
+    const future = target.toMs > target.nowMs
+      ? "that time is in the future, and "
+      : "";
     throw new ProglogError(
       "conflict",
       `Cannot restore ${
         describeTarget(target)
-      }: the cluster's clock jumped, so that state may end at entry ${this.#earlyIndex} or as late as entry ${other}`,
+      }: ${future}the cluster's clock jumped, so that state may end at entry ${this.#earlyIndex} or as late as entry ${other}`,
       { details: { kind: "restore_ambiguous" } },
     );
   }

@@ -6,6 +6,7 @@ import { crc32 } from "../../../core/bytes/crc32.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { DecodedRecord } from "../../../core/log/record/record_walk.ts";
 import { ENTRY_KINDS } from "../../../net/service/ledger/types.ts";
+import { parseEntryKey } from "../../../net/service/queues/outcomes/job_entries.ts";
 import { type Backup, readRecords } from "./ended_jobs.ts";
 
 /** The approximate memory that one shard may take. */
@@ -73,7 +74,10 @@ export async function summarizeLedgers(
   return byOwner;
 }
 
-/** Yields the IDs, outcomes and replacements of the jobs of a log, one shard at a time. */
+/**
+ * Yields the IDs, outcomes and replacements of the jobs of a log, one shard at a time.
+ * The outcome, the failure and the death of a job are in the same shard.
+ */
 export async function* readJobEntries(
   backup: Backup,
   ownerId: LogId,
@@ -92,10 +96,15 @@ export async function* readJobEntries(
     for await (const { record } of readRecords(backup, selected)) {
       const key = decoder.decode(record.key);
       if (!JOB_KINDS.includes(key.charAt(0))) continue;
-      if (crc32(key) % shardCount === shard) apply(values, key, record);
+      if (hashKey(key) % shardCount === shard) apply(values, key, record);
     }
     yield values;
   }
+}
+
+/** Returns a hash that is equal for the entries about the outcome of one job. */
+function hashKey(key: string): number {
+  return parseEntryKey(key)?.offset ?? crc32(key);
 }
 
 function apply(

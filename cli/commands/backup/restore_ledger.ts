@@ -134,7 +134,7 @@ function* convertEntries(
   const shiftMs = target.producers.getClockMsAt(Date.now()) -
     sections.producers.getClockMsAt(head.createdMs);
   for (const [originalKey, stored] of values) {
-    const key = convertKey(originalKey, stored, queues);
+    const key = convertKey(originalKey, values, queues);
     if (key === undefined) continue;
     const { expiresAtMs, offsets, value } = decodeStoredValue(stored);
     const converted = encode(STORED_VALUE, {
@@ -172,7 +172,7 @@ function pairQueues(
 /** Returns the key of an entry in the target, or undefined if the entry is not copied. */
 function convertKey(
   key: string,
-  stored: Uint8Array,
+  values: LedgerValues,
   queues: readonly QueuePair[],
 ): string | undefined {
   if (key.startsWith(ENTRY_KINDS.jobId)) return key;
@@ -181,10 +181,10 @@ function convertKey(
   if (entry === undefined) return findPair(queues, parseHistoryKey(key)) && key;
   // The queues recreate dead jobs. The history of a retried job is only in this entry.
   const isRecreated = entry.kind === "death" &&
-    !decodeDeath(decodeStoredValue(stored)).isRetried;
+    !decodeDeath(decodeStoredValue(values.get(key)!)).isRetried;
   if (isRecreated) return undefined;
   const pair = findPair(queues, entry);
-  return pair && findEpoch(pair, entry.offset) === entry.epoch
+  return pair && findEpoch(pair, entry, values) === entry.epoch
     ? formatEntryKey({ ...entry, epoch: pair.copy.epoch })
     : undefined;
 }
@@ -200,11 +200,18 @@ function findPair(
 }
 
 /** Returns the epoch of the entries that describe a job of the original queue. */
-function findEpoch({ original, history }: QueuePair, offset: number): number {
-  const ending = history && offset < original.store.startOffset
-    ? getEndingEpoch(history, offset)
-    : undefined;
-  return typeof ending === "number" ? ending : original.epoch;
+function findEpoch(
+  { original: { epoch, store }, history }: QueuePair,
+  key: NonNullable<ReturnType<typeof parseEntryKey>>,
+  values: LedgerValues,
+): number {
+  if (history === undefined || key.offset >= store.startOffset) return epoch;
+  // A job that was dead at a reset may have been retried since.
+  if (values.has(formatEntryKey({ ...key, kind: "death", epoch }))) {
+    return epoch;
+  }
+  const ending = getEndingEpoch(history, key.offset);
+  return typeof ending === "number" ? ending : epoch;
 }
 
 /** Returns the value of an entry in the target, where all epochs of a queue become one. */
@@ -216,8 +223,15 @@ function convertValue(
   if (key.startsWith(ENTRY_KINDS.jobId)) return convertPosition(value, queues);
   const pair = findPair(queues, parseHistoryKey(key));
   if (pair?.history === undefined) return value;
-  const { history, copy: { epoch } } = pair;
-  const ranges = history.ranges.map((range) => ({ ...range, epoch }));
+  const { history, original: { store }, copy: { epoch } } = pair;
+  // A later reset to an earlier offset has opened the jobs from there on again.
+  const ranges = history.ranges
+    .map(({ start, end }) => ({
+      start,
+      end: Math.min(end, store.startOffset),
+      epoch,
+    }))
+    .filter(({ start, end }) => start < end);
   return encode(HISTORY, { ...history, ranges });
 }
 

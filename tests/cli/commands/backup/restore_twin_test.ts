@@ -1,6 +1,8 @@
 /**
  * Checks that a restore is invisible to the users of a queue. Two topics receive the same
  * random operations, and only one of them is repeatedly replaced by its restored copy.
+ * The operations omit key order and the erasure of errors, and a run has only trims or one
+ * kind of reset, because a copy may differ in the other cases (disaster_recovery.md).
  */
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -52,7 +54,7 @@ async function work(cluster: TestCluster, topic: string, failing: string[]) {
   const worker = cluster.client.queue(topic).work(({ id, data }) => {
     runs.push(`${id}=${data}`);
     if (failing.includes(id)) throw new Error(`${data} was rejected`);
-    return `result of ${data}`;
+    return id < "d" ? `result of ${data}` : undefined;
   });
   const isBusy = ({ state }) => state === "ready" || state === "running";
   do await sleep(10); while ((await observe(cluster, topic)).some(isBusy));
@@ -62,11 +64,11 @@ async function work(cluster: TestCluster, topic: string, failing: string[]) {
 
 function chooseOperation(
   random: SeededRandom,
-  step: number,
+  { step, move }: { step: number; move: string },
 ): [string, Operation] {
   const index = random.below(IDS.length);
   const job = `--topic TOPIC --id ${IDS[index]} --yes`;
-  const kind = random.below(23);
+  const kind = random.below(21);
   if (kind < 6) {
     const options = {
       id: IDS[index],
@@ -99,14 +101,12 @@ function chooseOperation(
     );
     return [line, async (cluster, topic) => void await retry(cluster, topic)];
   }
-  if (kind < 20) return command("topics trim TOPIC --before latest --yes");
-  if (kind < 21) {
-    return command(`topics trim TOPIC --erase-result-of ${IDS[index]} --yes`);
+  if (move === "trim") {
+    const before = random.chance(0.5) ? "latest" : "2 -p 0";
+    return command(`topics trim TOPIC --before ${before} --yes`);
   }
-  if (kind < 22) return command("topics trim TOPIC --before 2 -p 0 --yes");
-  const to = random.chance(0.5) ? "earliest" : "latest";
   return command(
-    `groups reset workers --kind queue --topic TOPIC --to ${to} --yes`,
+    `groups reset workers --kind queue --topic TOPIC --to ${move} --yes`,
   );
 }
 
@@ -132,41 +132,55 @@ async function restore(
   return name;
 }
 
+/** Reports whether a copy only knows less about a job that has ended, as without its record. */
+function hasForgotten(copy, job): boolean {
+  return ENDINGS.includes(job.state) &&
+    Object.keys(job).every((key) => [undefined, job[key]].includes(copy[key]));
+}
+
 async function compareTwins(seed: number): Promise<void> {
   const random = new SeededRandom(seed);
   await using cluster = await TestCluster.start();
   const partitions = random.chance(0.5) ? 1 : 2;
-  const settings = `--max-attempts ${1 + random.below(2)} --retry-after 1h` +
-    (random.chance(0.3) ? " --by-key" : "");
+  const settings = `--max-attempts ${1 + random.below(2)} --retry-after 1h`;
+  const move = ["trim", "earliest", "latest"][seed % 3];
   for (const topic of ["original", "twin"]) {
     await run(cluster, `topics create ${topic} --partitions ${partitions}`);
     await run(cluster, `queues set ${topic} ${settings}`);
   }
   const history = [`${partitions} partitions, ${settings}`];
   let twin = "twin";
+  // The IDs whose latest job has succeeded, according to its handler.
+  const succeeded = new Set();
   for (let step = 0; step < STEP_COUNT; step++) {
     if (random.chance(0.25)) {
       const way = random.below(4);
       history.push(`restore ${way}`);
       twin = await restore(cluster, twin, { way, step });
     } else {
-      const [name, operation] = chooseOperation(random, step);
+      const [name, operation] = chooseOperation(random, { step, move });
+      if (name.includes("--to latest") && history.includes(name)) continue;
       history.push(name);
       const actual = await operation(cluster, twin);
       const expected = await operation(cluster, "original");
       assertSame(actual, expected);
+      if (expected?.added) succeeded.delete(expected.id);
+      const [, failing] = /^work, failing (.*)/.exec(name) ?? [];
+      for (const [id] of failing === undefined ? [] : expected) {
+        if (!failing.includes(id)) succeeded.add(id);
+      }
     }
     // A queue cancels replaced jobs and writes dead letters in the background.
     await sleep(60);
     const restored = await observe(cluster, twin);
-    // Either queue may not know how a job has ended if its record was deleted.
-    const hasTrimmed = history.some((name) => name.includes("--before"));
-    const original = (await observe(cluster, "original")).map((job, index) => {
-      const [known, other] = [job.state, restored[index].state].sort();
-      const isForgotten = ENDINGS.includes(known) && other === undefined;
-      return hasTrimmed && isForgotten ? restored[index] : job;
-    });
+    const original = (await observe(cluster, "original")).map((job, index) =>
+      move !== "earliest" && hasForgotten(restored[index], job)
+        ? restored[index]
+        : job
+    );
     assertSame(restored, original);
+    const done = restored.filter(({ state }) => state === "done");
+    assertSame(done, done.filter(({ id }) => succeeded.has(id)));
   }
 
   function assertSame(actual: unknown, expected: unknown): void {

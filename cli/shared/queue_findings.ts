@@ -54,8 +54,8 @@ export function findQueueProblems(info: NamedQueue): QueueFinding[] {
   if (isStalled) {
     addFinding(
       "stalled",
-      `no job can end: ${info.stallReason}`,
-      "Free disk space; the jobs then continue",
+      `jobs are stalled: ${info.stallReason}`,
+      "The jobs continue when the cause is fixed",
     );
   }
   if (info.isAtLimit && !info.isPaused) {

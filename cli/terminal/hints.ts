@@ -140,7 +140,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   advertised_host:
     "Or advertise a name that is in the certificate, with --advertise-addr NAME:PORT",
   archive:
-    "Check the archive with `proglog backup status`; appends and recent records do not depend on it",
+    "Check the archive with `proglog backup status`, and repeat the command when it is available",
   ...ARCHIVE_REMEDIES,
   archive_probe:
     "Nothing was changed. Check the address, and the credentials or the mount on these nodes",

@@ -90,7 +90,7 @@ function getRemedy(
         : "Run `proglog backup verify` to list the affected records, then restore the objects or run `proglog repair accept-loss`";
     case "archive":
       return findArchiveRemedy(storage?.backup?.problem) ??
-        "The backup resumes automatically when the cause is fixed";
+        "The backup resumes automatically when the cause is fixed. Until then, archived records, job IDs, waiting jobs and schedules may be unreadable";
     case "archive_access":
       return getAccessRemedy(storage?.archive?.url ?? "");
     case "late_backup":

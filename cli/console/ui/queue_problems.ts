@@ -23,7 +23,7 @@ const REMEDIES_MAX = 2;
 
 /** The text that follows "3 queues" for each kind of problem, causes before symptoms. */
 const PLURAL_TEXTS = {
-  stalled: "cannot end any job",
+  stalled: "has stalled jobs",
   unwritten_jobs: "cannot store their dead jobs",
   at_limit: "are at their limit of delayed, failed and blocked jobs",
   old_job: "have overdue jobs",
@@ -57,8 +57,9 @@ export function findProblems(queue: Queue): Problem[] {
   const problems: (Problem | false)[] = [
     isStalled && {
       kind: "stalled",
-      text: "cannot end any job",
-      remedy: `${queue.stallReason}. Free disk space; the jobs then continue.`,
+      text: "has stalled jobs",
+      remedy:
+        `${queue.stallReason}. The jobs continue when the cause is fixed.`,
       target: "open",
     },
     queue.unwrittenLetters > 0 && {

@@ -39,7 +39,7 @@ export interface QueueStats {
   readonly isAtLimit: boolean;
   /** Set if the rate limit or the limit on running jobs holds back a job that is due. */
   readonly isThrottled?: true;
-  /** Why the due jobs cannot end, which is a full disk. It is absent if they can, or none is due. */
+  /** Why jobs are stalled, if they are: a full disk, or an archive that cannot be read. */
   readonly stallReason?: string;
   /**
    * The number of dead jobs whose dead letters cannot be written, and the reason.

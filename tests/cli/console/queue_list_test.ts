@@ -61,7 +61,7 @@ Deno.test("findProblems() reports a stalled queue instead of the age of its jobs
   const stallReason = "The disk is full";
   const [problem, ...others] = findProblems({ ...queue, stallReason });
   assert.equal(problem.kind, "stalled");
-  assert.match(problem.remedy, /^The disk is full\. Free disk space/);
+  assert.match(problem.remedy, /^The disk is full\. The jobs continue/);
   assert.deepEqual(others, []);
   assert.equal(findProblems(queue)[0].kind, "old_job");
 });
@@ -77,7 +77,7 @@ Deno.test("groupProblems() lists causes first, and adds up the partitions of a q
     groupProblems(queues, () => true).map((problems) =>
       problems.map(({ queue, text }) => `${queue.topic} ${text}`)
     ),
-    [["texts cannot end any job"], [
+    [["texts has stalled jobs"], [
       "mail has 4 dead jobs",
       "texts has 2 dead jobs",
     ]],

@@ -49,11 +49,12 @@ export function computeQueueStats(input: QueueStatsInput): QueueStats | Cold {
   const oldest = counts.open === 0 ? undefined : findOldestJob(input);
   if (isCold(oldest)) return oldest;
   const { fullError } = input.replica.atomicWriter;
-  const isStalled = fullError !== undefined && counts.open > counts.delayed;
+  const stall = input.queue?.mover.archiveError ??
+    (counts.open > counts.delayed ? fullError : undefined);
   return {
     ...counts,
     oldest,
-    ...isStalled && { stallReason: fullError.message },
+    ...stall && { stallReason: stall.message },
   };
 }
 

@@ -175,6 +175,11 @@ export class JobMover implements StoreView {
       (count >= BACKLOG_JOBS_MAX || this.#isMemoryShort);
   }
 
+  /** The error of the last pass, if that could not read the store from the archive. */
+  get archiveError(): ProglogError | undefined {
+    return this.#error?.details.kind === "archive" ? this.#error : undefined;
+  }
+
   /** Whether jobs are on their way to the store. */
   get isFreeingMemory(): boolean {
     const { longWaits, arrivals, blocked } = this.#options.dispatcher;

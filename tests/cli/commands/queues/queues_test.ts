@@ -205,7 +205,7 @@ Deno.test("findQueueProblems() reports exactly one finding for each problem", ()
       { isPaused: true, isAtLimit: true, oldest: old },
       /^is paused, .* age limit/,
     ],
-    [{ stallReason: "full", oldest: old }, /^no job can end: full$/],
+    [{ stallReason: "full", oldest: old }, /^jobs are stalled: full$/],
     [{ deleted: 3 }, /deleted 3 open jobs/],
     [{ workers: 0 }, /no workers, .* 60 min beyond the topic's age limit/],
     [{ deadLetters: 2 }, /^2 dead jobs$/],

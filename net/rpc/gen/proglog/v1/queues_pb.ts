@@ -1183,7 +1183,7 @@ export type Queue = Message<"proglog.v1.Queue"> & {
   isThrottled: boolean;
 
   /**
-   * Why its due jobs cannot end, which is a full disk; empty if they can, or none is due.
+   * Why its jobs are stalled: a full disk, or an archive that cannot be read. Otherwise empty.
    *
    * @generated from field: string stall_reason = 39;
    */

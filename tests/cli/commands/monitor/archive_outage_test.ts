@@ -1,0 +1,48 @@
+/** Tests what `proglog doctor` says about a queue whose archive is unavailable. */
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+import { TestCluster } from "../../support/cluster.ts";
+import { replace } from "../../support/proglog.ts";
+
+const DELAY_MS = 600_000;
+
+/** Repeats a command until its output matches. */
+async function waitFor(cluster: TestCluster, line: string, pattern: RegExp) {
+  for (let count = 0;; count++) {
+    const { out, err } = await cluster.run(line.split(" "));
+    if (pattern.test(out + err)) return;
+    assert.ok(count < 100, `${line}: ${out}${err}`);
+    await sleep(200);
+  }
+}
+
+Deno.test("doctor names a queue whose due jobs are in an unavailable archive", async () => {
+  await using cluster = await TestCluster.start();
+  const directory = `${cluster.directory}/archive`;
+  await Deno.mkdir(directory);
+  await waitFor(
+    cluster,
+    `backup enable --archive file://${directory}`,
+    /checked/,
+  );
+  const queue = cluster.client.queue("mail");
+  await queue.add(0, { delayMs: DELAY_MS });
+  const worker = queue.work(() => undefined);
+  await waitFor(
+    cluster,
+    "topics trim mail --before latest --dry-run",
+    /on disk/,
+  );
+  await worker.close();
+  await waitFor(cluster, "cluster pack", /erased/);
+  await cluster.stop();
+  await Deno.rename(directory, `${directory}.unmounted`);
+
+  const { now } = Date;
+  using cleanup = new DisposableStack();
+  cleanup.defer(replace(Date, "now", () => now() + DELAY_MS));
+  await cluster.resume();
+  const restarted = queue.work(() => undefined);
+  await waitFor(cluster, "doctor", /queue mail: jobs are stalled: Cannot read/);
+  await restarted.close();
+});

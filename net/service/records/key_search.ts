@@ -8,9 +8,13 @@ import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { type LogId, offset } from "../../../core/ids.ts";
 import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
-import { RecordCursor } from "../../../core/log/record/record_walk.ts";
+import {
+  decodeRecord,
+  RecordCursor,
+} from "../../../core/log/record/record_walk.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findLatestWithRepair, type ServedLog } from "../replica.ts";
+import { findOrigin } from "../topics/topic_epochs.ts";
 import type { Call } from "../types.ts";
 import { readWithReservation } from "./fetch.ts";
 import { batchRecords } from "./record_batch.ts";
@@ -31,6 +35,8 @@ export interface KeyMatch {
   readonly partition: number;
   readonly offset: number;
   readonly appendTimeMs: number;
+  /** The timestamp of a record that a restore has appended, one partition after another. */
+  readonly restoredTimeMs?: number | undefined;
   readonly isTombstone: boolean;
 }
 
@@ -79,9 +85,11 @@ export function selectNewest(
  * leaves no earlier value in any partition.
  */
 function supersedes(match: KeyMatch, other: KeyMatch): boolean {
-  return match.appendTimeMs === other.appendTimeMs
-    ? !match.isTombstone || other.isTombstone
-    : match.appendTimeMs > other.appendTimeMs;
+  const leadMs =
+    match.restoredTimeMs !== undefined && other.restoredTimeMs !== undefined
+      ? match.restoredTimeMs - other.restoredTimeMs
+      : match.appendTimeMs - other.appendTimeMs;
+  return leadMs === 0 ? !match.isTombstone || other.isTombstone : leadMs > 0;
 }
 
 /**
@@ -102,10 +110,16 @@ export async function findKeyMatches(
     const log = raftGroup.replica.logById(logId);
     const batch = await findLatestWithRepair(log, key, call);
     if (batch === undefined) continue;
-    const record = new RecordCursor(batchRecords(batch));
-    const isTombstone = record.next() && record.isTombstone;
+    const { tombstone, timestampMs } = decodeRecord(batchRecords(batch), 0);
     const { baseOffset: offset, appendTimeMs } = batch;
-    matches.push({ partition, offset, appendTimeMs, isTombstone });
+    const restoredEnd = findOrigin(raftGroup.replica, logId)?.endOffset ?? 0;
+    matches.push({
+      partition,
+      offset,
+      appendTimeMs,
+      restoredTimeMs: offset < restoredEnd ? timestampMs : undefined,
+      isTombstone: tombstone === true,
+    });
   }
   return matches;
 }

@@ -85,3 +85,26 @@ Deno.test("restore handles the longest topic name, and records that only the top
   await run("restore", file);
   assert.deepEqual(await cluster.values(`${name}/1`), [value]);
 });
+
+Deno.test("get returns the newest value of a restored key that is in two partitions", async () => {
+  await using cluster = await TestCluster.start();
+  const run = async (line: string) => {
+    const { code, out, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 0, err);
+    return out;
+  };
+  const file = `${cluster.directory}/f`;
+  await run("topics create users --compact --partitions 2");
+  for (
+    const write of ["1 -k a old", "0 -k b old", "0 -k a new", "1 -k b new"]
+  ) {
+    await run(`produce --topic users --partition ${write}`);
+  }
+  await run(`backup take ${file}`);
+  await run(`backup restore ${file} --topic users=copy`);
+  for (const key of ["a", "b"]) {
+    assert.equal(await run(`get ${key} --topic copy`), "new\n");
+  }
+  await run("produce --topic copy --partition 1 -k a newer");
+  assert.equal(await run("get a --topic copy"), "newer\n");
+});

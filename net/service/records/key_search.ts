@@ -6,7 +6,9 @@
 import { toBase64 } from "../../../core/bytes/base64.ts";
 import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { type LogId, offset } from "../../../core/ids.ts";
+import { CLOCK_SKEW_MAX_MS } from "../../../core/log/read/time_search.ts";
 import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
 import {
   decodeRecord,
@@ -58,14 +60,27 @@ export async function findKeyPartitions(
 
 /**
  * Returns the partition with the most recently appended record of a key, which may
- * be a tombstone, or undefined if no compacted partition has the key.
+ * be a tombstone, or undefined if no compacted partition has the key. Throws `conflict`
+ * if several have it, and the time of that record is in the future.
  */
 export async function findNewestPartition(
   raftGroup: RaftGroup,
   call: SearchCall,
   search: KeySearch,
 ): Promise<number | undefined> {
-  return selectNewest(await findKeyMatches(raftGroup, call, search))?.partition;
+  const matches = await findKeyMatches(raftGroup, call, search);
+  const newest = selectNewest(matches);
+  const hasRival = matches.some((it) =>
+    it !== newest && !(it.isTombstone && newest!.isTombstone)
+  );
+  const limitMs = raftGroup.clock.wallMs() + CLOCK_SKEW_MAX_MS;
+  if (!hasRival || newest!.appendTimeMs <= limitMs) return newest?.partition;
+  throw new ProglogError(
+    "conflict",
+    `Cannot tell which record of this key is the newest: it is in several partitions, and a wrong clock has put the one in partition ${
+      newest!.partition
+    } in the future. Correct the clock, and append the key's current value to that partition`,
+  );
 }
 
 /** Returns the most recently appended of the matches that `findKeyMatches` found. */

@@ -149,3 +149,20 @@ Deno.test("findNewestPartition() prefers a value to a tombstone of the same mill
   );
   await cluster.stop();
 });
+
+Deno.test("getRecord() does not compare partitions by a time that a wrong clock has set", async () => {
+  const { cluster, put, get } = await startWithTopic(2);
+  cluster.world.time.stepWallClock(7_200_000);
+  await put("users/1", "old");
+  cluster.world.time.stepWallClock(-7_200_000);
+  assert.deepEqual(await get("users"), ["old", 1]);
+  await put("users", "new");
+  await assert.rejects(get("users"), {
+    code: "conflict",
+    message: /wrong clock .* partition 1/,
+  });
+  await put("users/1", "new");
+  await put("users", "newer");
+  assert.deepEqual(await get("users"), ["newer", 0]);
+  await cluster.stop();
+});

@@ -115,10 +115,9 @@ export function findQueueProblems(info: NamedQueue): QueueFinding[] {
     const showCommand = suggest("show", `${oldest.offset}`);
     addFinding(
       "old_job",
-      // The age of an archived job counts from its addition, even if it has a delay.
-      `job ${oldest.offset} has been open for at least ${age}${
-        describeOldestJob(info)
-      }`,
+      `job ${oldest.offset} has been open for ${
+        oldest.isEstimated ? "an estimated" : "at least"
+      } ${age}${describeOldestJob(info)}`,
       workers === 0
         ? "Start a worker"
         : oldest.attempts > 0

@@ -146,7 +146,10 @@ function formatOldestJob({ oldest, open, delayed }: QueueInfo): string {
     ? ""
     : `, failed ${formatCount(attempts, "time")}`;
   const workerNote = worker === undefined ? "" : `, at ${worker}`;
-  return `#${offset}, ${formatDuration(ageMs)} old${failures}${workerNote}`;
+  const estimate = oldest.isEstimated ? " (estimated)" : "";
+  return `#${offset}, ${
+    formatDuration(ageMs)
+  } old${estimate}${failures}${workerNote}`;
 }
 
 /** Formats a count with its noun: "1 job", "3,000 jobs". */

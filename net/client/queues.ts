@@ -778,6 +778,7 @@ function toQueueInfo(queue: Queue): QueueInfo {
       offset: Number(oldestOffset),
       attempts: queue.oldestAttempts,
       ageMs: Number(queue.oldestMs),
+      ...queue.isOldestEstimated && { isEstimated: true },
       worker: queue.oldestWorker || undefined,
     },
   };

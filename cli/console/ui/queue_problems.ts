@@ -77,9 +77,9 @@ export function findProblems(queue: Queue): Problem[] {
     },
     !isPaused && !isStalled && !isRateLimited && ageMs > JOB_AGE_MAX_MS && {
       kind: "old_job",
-      text: `has a job that has been open for at least ${
-        formatDuration(ageMs)
-      }`,
+      text: `has a job that has been open for ${
+        queue.isOldestEstimated ? "an estimated" : "at least"
+      } ${formatDuration(ageMs)}`,
       remedy: workers === 0
         ? "No worker is connected. Start one."
         : "Inspect the job, or add workers if there is a backlog.",

@@ -168,6 +168,7 @@ export function renderOldestDueJob(queue: Queue) {
   if (oldestOffset === undefined || isDelayed) return undefined;
   const details = [
     `${formatDuration(Number(oldestMs))} old`,
+    queue.isOldestEstimated && "estimated",
     oldestAttempts > 0 && `failed ${pluralize(oldestAttempts, "time")}`,
     oldestWorker !== "" && `at ${oldestWorker}`,
   ].filter(Boolean).join(", ");

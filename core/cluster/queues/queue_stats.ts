@@ -67,6 +67,8 @@ export interface OldestJob {
    * yet.
    */
   readonly ageMs: number;
+  /** Set if `ageMs` is an estimate, because the job's record is archived. It can be far off. */
+  readonly isEstimated?: true;
   /** The name of the worker that holds the job; undefined if there is none. */
   readonly worker: string | undefined;
 }

@@ -400,6 +400,7 @@ function describeWithStats(input: QueueStatsInput) {
     oldestOffset: oldest?.offset,
     oldestAttempts: oldest?.attempts,
     oldestMs: oldest?.ageMs,
+    isOldestEstimated: oldest?.isEstimated,
     oldestWorker: oldest?.worker,
   };
 }

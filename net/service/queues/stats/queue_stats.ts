@@ -148,10 +148,14 @@ export function findOldestJob(
     const dueMs = readDueTime(input, offset);
     if (isCold(dueMs)) return dueMs;
     const job = queue?.describe(offset);
+    const isArchived = offset < log.packedOffset &&
+      !log.isInLocalPack(offset) &&
+      !state.store.returned.has(offset);
     jobs.push({
       offset,
       attempts: state.failed.get(offset)?.attempts ?? 0,
       ageMs: Math.max(0, nowMs - (dueMs ?? nowMs)),
+      ...isArchived && { isEstimated: true },
       worker: job?.state === "held"
         ? queue?.absentWorker
         : job?.worker ?? job?.lease?.worker,

@@ -206,6 +206,7 @@ Deno.test("findQueueProblems() reports exactly one finding for each problem", ()
       /^is paused, .* age limit/,
     ],
     [{ stallReason: "full", oldest: old }, /^jobs are stalled: full$/],
+    [{ oldest: { ...old, isEstimated: true } }, /open for an estimated 60 min/],
     [{ deleted: 3 }, /deleted 3 open jobs/],
     [{ workers: 0 }, /no workers, .* 60 min beyond the topic's age limit/],
     [{ deadLetters: 2 }, /^2 dead jobs$/],

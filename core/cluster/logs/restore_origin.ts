@@ -47,6 +47,21 @@ export function parseOrigin(label: string = ""): RestoreOrigin | undefined {
   return { endOffset: Number(end), isSuccessor: firstId !== "-", ancestors };
 }
 
+/**
+ * Returns the offset below which a restore or a copy has appended the records of a log.
+ * The second word of every label of a copy is the end that it has reached in this log.
+ */
+export function getCopiedEnd(
+  log: { readonly labels: ReadonlyMap<string, string> } | undefined,
+): number {
+  let end = parseOrigin(log?.labels.get(ORIGIN_LABEL))?.endOffset ?? 0;
+  for (const [label, text] of log?.labels ?? []) {
+    if (!label.startsWith(LOG_SETTINGS.copyPositions.label)) continue;
+    end = Math.max(end, Number(text.split(" ")[1]) || 0);
+  }
+  return end;
+}
+
 /** Reports whether the append time of a job is that of the restore of its log. */
 export function hasRestoreTime(
   job: { readonly offset: number; readonly appendTimeMs: number },

@@ -5,6 +5,7 @@
  */
 import { toBase64 } from "../../../core/bytes/base64.ts";
 import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
+import { getCopiedEnd } from "../../../core/cluster/logs/restore_origin.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type LogId, offset } from "../../../core/ids.ts";
@@ -16,7 +17,6 @@ import {
 } from "../../../core/log/record/record_walk.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findLatestWithRepair, type ServedLog } from "../replica.ts";
-import { findOrigin } from "../topics/topic_epochs.ts";
 import type { Call } from "../types.ts";
 import { readWithReservation } from "./fetch.ts";
 import { batchRecords } from "./record_batch.ts";
@@ -37,8 +37,8 @@ export interface KeyMatch {
   readonly partition: number;
   readonly offset: number;
   readonly appendTimeMs: number;
-  /** The timestamp of a record that a restore has appended, one partition after another. */
-  readonly restoredTimeMs?: number | undefined;
+  /** The timestamp of a record that a restore or a copy has appended, one partition after another. */
+  readonly originalTimeMs?: number | undefined;
   readonly isTombstone: boolean;
 }
 
@@ -101,8 +101,8 @@ export function selectNewest(
  */
 function supersedes(match: KeyMatch, other: KeyMatch): boolean {
   const leadMs =
-    match.restoredTimeMs !== undefined && other.restoredTimeMs !== undefined
-      ? match.restoredTimeMs - other.restoredTimeMs
+    match.originalTimeMs !== undefined && other.originalTimeMs !== undefined
+      ? match.originalTimeMs - other.originalTimeMs
       : match.appendTimeMs - other.appendTimeMs;
   return leadMs === 0 ? !match.isTombstone || other.isTombstone : leadMs > 0;
 }
@@ -127,12 +127,13 @@ export async function findKeyMatches(
     if (batch === undefined) continue;
     const { tombstone, timestampMs } = decodeRecord(batchRecords(batch), 0);
     const { baseOffset: offset, appendTimeMs } = batch;
-    const restoredEnd = findOrigin(raftGroup.replica, logId)?.endOffset ?? 0;
+    const isCopied =
+      offset < getCopiedEnd(raftGroup.replica.logs.settings(logId));
     matches.push({
       partition,
       offset,
       appendTimeMs,
-      restoredTimeMs: offset < restoredEnd ? timestampMs : undefined,
+      originalTimeMs: isCopied ? timestampMs : undefined,
       isTombstone: tombstone === true,
     });
   }

@@ -86,7 +86,7 @@ Deno.test("restore handles the longest topic name, and records that only the top
   assert.deepEqual(await cluster.values(`${name}/1`), [value]);
 });
 
-Deno.test("get returns the newest value of a restored key that is in two partitions", async () => {
+Deno.test("get returns the newest value of a restored or copied key that is in two partitions", async () => {
   await using cluster = await TestCluster.start();
   const run = async (line: string) => {
     const { code, out, err } = await cluster.run(line.split(" "));
@@ -102,8 +102,10 @@ Deno.test("get returns the newest value of a restored key that is in two partiti
   }
   await run(`backup take ${file}`);
   await run(`backup restore ${file} --topic users=copy`);
+  await run("copy --topic users --to other");
   for (const key of ["a", "b"]) {
     assert.equal(await run(`get ${key} --topic copy`), "new\n");
+    assert.equal(await run(`get ${key} --topic other`), "new\n");
   }
   await run("produce --topic copy --partition 1 -k a newer");
   assert.equal(await run("get a --topic copy"), "newer\n");

@@ -40,9 +40,9 @@ async function observe({ client }: TestCluster, topic: string) {
     const { state } = job?.state === "dead"
       ? await client.queues.job({ log: topic, queue: "workers", id })
       : job ?? {};
-    const { data, result, error } = job ?? {};
-    // A copy omits the failures of the jobs that a reset has skipped.
-    const attempts = state === "canceled" ? 0 : job?.attempts;
+    const { result, error } = job ?? {};
+    // A copy omits the failures and corrections of the jobs that a reset has skipped.
+    const { attempts, data } = state === "canceled" ? {} : job ?? {};
     jobs.push({ id, state, data, result, error, attempts });
   }
   return jobs;

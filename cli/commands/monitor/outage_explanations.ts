@@ -23,6 +23,8 @@ interface Outage {
   /** The reports of the same kind by all nodes, including `start`. */
   readonly reports: TimelineEvent[];
   end?: TimelineEvent;
+  /** Whether a third node had meanwhile lost contact with each node that reported it. */
+  hasIsolatedWitnesses?: boolean;
 }
 
 /**
@@ -64,7 +66,25 @@ function findOutages(events: readonly TimelineEvent[]): Outage[] {
       ongoing.delete(node);
     }
   }
+  for (const outage of outages) {
+    outage.hasIsolatedWitnesses = listWitnesses(outage).every((witness) =>
+      outages.some((other) =>
+        other.node === witness && overlaps(other, outage) &&
+        listWitnesses(other).some((node) => node !== outage.node)
+      )
+    );
+  }
   return outages;
+}
+
+/** Returns the names of the nodes that have reported an outage, sorted. */
+function listWitnesses({ reports }: Outage): string[] {
+  return [...new Set(reports.map(({ node }) => node))].sort();
+}
+
+function overlaps(a: Outage, b: Outage): boolean {
+  return a.start.timeMs < (b.end?.timeMs ?? Infinity) &&
+    b.start.timeMs < (a.end?.timeMs ?? Infinity);
 }
 
 /** Returns the cause of an outage, as far as the events and the start of the process show it. */
@@ -144,8 +164,10 @@ function describeOutage(
   if (isOneSided(outage, timeline) && !isEmptied) {
     return {
       timeMs: start.timeMs,
-      incident: `${start.node} could not reach ${outage.node}${duration}`,
-      cause: "either node may have been paused or cut off from the network",
+      incident: `${
+        listWitnesses(outage).join(" and ")
+      } could not reach ${outage.node}${duration}`,
+      cause: "either side may have been paused or cut off from the network",
       isCauseUnknown: true,
       evidence,
     };
@@ -173,11 +195,11 @@ function describeOutage(
 }
 
 /**
- * Reports whether only one node has reported the failure of a process that kept running.
- * An isolated node reports all others as failed.
+ * Reports whether only one node, or only isolated ones, have reported the failure of a
+ * process that kept running. An isolated node reports all others as failed.
  */
 function isOneSided(
-  { node, start, end, reports }: Outage,
+  { node, start, end, reports, hasIsolatedWitnesses }: Outage,
   { startedMs }: Pick<Timeline, "startedMs">,
 ): boolean {
   // A node that is unreachable now, or started later, may have been running at the time.
@@ -187,5 +209,6 @@ function isOneSided(
   const mayHaveRun = hasStartedLater ||
     (processMs ?? Infinity) < start.timeMs - RESTART_DELAY_MS;
   return mayHaveRun &&
-    reports.every((report) => report.node === start.node);
+    (hasIsolatedWitnesses ||
+      reports.every((report) => report.node === start.node));
 }

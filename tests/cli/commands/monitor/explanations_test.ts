@@ -769,6 +769,19 @@ Deno.test("explain() does not take the view of an isolated node for outages of t
   ]);
 });
 
+Deno.test("explain() blames no node if all nodes have lost each other", () => {
+  const pairs = ["ab", "ac", "ba", "bc", "ca", "cb"];
+  const explanations = explainAfterFirstElection([
+    ...pairs.map(([node, member]) => [10, node, "member failed", { member }]),
+    ...pairs.map(([node, member]) => [40, node, "member join", { member }]),
+  ], { a: -1, b: -1, c: -1 });
+  assert.deepEqual(explanations.map(({ incident }) => incident).sort(), [
+    "a and b could not reach c for at least 30 s",
+    "a and c could not reach b for at least 30 s",
+    "b and c could not reach a for at least 30 s",
+  ]);
+});
+
 Deno.test("explain() does not trust one report about a node whose own log is unavailable", () => {
   const [outage] = explainAfterFirstElection([
     [11, "c", "member failed", { member: "b" }],

@@ -155,9 +155,13 @@ export class RestoreCut {
       : undefined;
     this.#isStopped ||= position === "late";
     if (this.#isStopped) {
-      const isClearlyEarly = hasTime &&
-        appendTimeMs <= target.toMs - CLOCK_SKEW_MAX_MS;
-      if (isClearlyEarly) this.#alternativeIndex = index;
+      // Only a clearly early entry raises a doubt, which then extends up to the target.
+      const marginMs = this.#alternativeIndex === undefined
+        ? CLOCK_SKEW_MAX_MS
+        : 0;
+      if (hasTime && appendTimeMs <= target.toMs - marginMs) {
+        this.#alternativeIndex = index;
+      }
       return false;
     }
     if (position === "unknown") this.#alternativeIndex = index;

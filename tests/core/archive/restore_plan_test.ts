@@ -50,6 +50,9 @@ Deno.test("RestoreCut refuses a time if a later entry is clearly earlier", () =>
     code: "conflict",
     message: /may end at entry 1 or as late as entry 3$/,
   });
+  assert.throws(() => cut(atTime(T), [T, T + 1, T - SKEW_MS, T, T + 1]), {
+    message: /may end at entry 1 or as late as entry 4$/,
+  });
 });
 
 Deno.test("RestoreCut refuses a time that ends among entries from a wrong clock", () => {

@@ -61,7 +61,6 @@ import { JsonRecordParser } from "./record_json.ts";
 import { checkValueIsNoTarget, warnOfUnusedInput } from "./unused_input.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 import { ImportProducer } from "./import_producer.ts";
-import { readClusterSkewMs } from "../../shared/cluster_time.ts";
 
 const BATCH_COUNT_DEFAULT = 1_000;
 const utf8 = new TextEncoder();
@@ -197,6 +196,7 @@ async function produce(
   warnOfUnusedInput(command, values);
   if (options.delay && !addsJobs) {
     // The header of a record holds a due time, which the leader compares with its clock.
+    const { readClusterSkewMs } = await import("../../shared/cluster_time.ts");
     const skewMs = await readClusterSkewMs(readClientOptions(command));
     setOption(command, "delay", {
       value: options.delay + skewMs,

@@ -322,8 +322,8 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     name: "restore_ignores_that_a_time_is_ambiguous",
     edits: [{
       file: "core/archive/restore_plan.ts",
-      find: "      if (isClearlyEarly) this.#alternativeIndex = index;\n",
-      replace: "",
+      find: "if (hasTime && appendTimeMs <= target.toMs - marginMs) {",
+      replace: "if (false) {",
     }],
     killers: [CLOCK],
   },

@@ -76,8 +76,9 @@ interface QueuePair {
 const encoder = new TextEncoder();
 
 /**
- * Restores the IDs, results, retries and last failures of a topic's jobs, with the lifetimes that
- * they had left. Its queues must exist. Calling it again has no further effect.
+ * Restores the IDs, results, retries and last failures of a topic's jobs, with the
+ * lifetimes that they had left, and the resets of its queues. The queues must exist.
+ * Calling it again has no further effect.
  */
 export async function restoreJobEntries(
   client: ProglogClient,

@@ -70,7 +70,7 @@ import { restoreQueueLimits, restoreQueues } from "./restore_queues.ts";
 import type { LedgerSummary } from "./read_ledger.ts";
 import { restoreJobEntries, restoreSchedules } from "./restore_ledger.ts";
 import { canPauseRetention } from "./retention_report.ts";
-import { type StoredJobs } from "./stored_jobs.ts";
+import type { StoredJobs } from "./stored_jobs.ts";
 
 /** The record that reserves an offset before the start of a log. A compacted log requires its key. */
 const PLACEHOLDER = { key: new Uint8Array(1), value: new Uint8Array(0) };
@@ -551,7 +551,7 @@ async function openRestoreTarget(
     ...inheritLimits("restore", { retentionBytes, retentionMs }),
     labels: createLabels(context, selection),
   }).catch(async (error) => {
-    // Another run of this restore may have created it meanwhile. Its label tells.
+    // A concurrent run of this restore may have created it. The label is checked below.
     if (!isProglogError(error, "already_exists")) throw error;
     const created = await findLog(side);
     if (created === undefined) throw error;

@@ -90,7 +90,7 @@ async function readLiveNames(
 
 /**
  * Resolves to the last state with deleted topics of all these names, or else with any.
- * `skipped` is the current name of a topic that had one of the names later.
+ * `skipped` is the current name of a topic that has had one of the names, and still exists.
  */
 async function findState(
   names: readonly string[],

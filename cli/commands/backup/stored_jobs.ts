@@ -58,8 +58,8 @@ export function describeMissingStores(
 }
 
 /**
- * Reads the stored jobs of some queues into memory. Only the ledger shows which are
- * corrected, so `readJobs` sets that field.
+ * Reads the stored jobs of some queues into memory. It leaves `isCorrected` false,
+ * because only the ledger records corrections. See `readJobs`.
  */
 export async function readStoredJobs(
   { disk, path, contents }: {

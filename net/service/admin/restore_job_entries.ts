@@ -130,8 +130,8 @@ function decodeEntries(ownerId: LogId, records: Uint8Array): NewEntry[] {
 }
 
 /**
- * Reports whether a record is a valid schedule or history of resets, or a valid ID, outcome, failure, retry or
- * replacement of a job.
+ * Reports whether a record is a valid schedule or history of resets, or a valid ID,
+ * outcome, failure, retry or replacement of a job.
  */
 function isJobEntry(key: string, stored: Uint8Array): boolean {
   try {

@@ -37,7 +37,10 @@ export interface KeyMatch {
   readonly partition: number;
   readonly offset: number;
   readonly appendTimeMs: number;
-  /** The timestamp of a record that a restore or a copy has appended, one partition after another. */
+  /**
+   * The timestamp of a restored or copied record. Such records are appended one partition
+   * after another, so their append times do not show their original order.
+   */
   readonly originalTimeMs?: number | undefined;
   readonly isTombstone: boolean;
 }

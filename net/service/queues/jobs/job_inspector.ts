@@ -450,6 +450,7 @@ export class JobInspector {
       if (failure && !(failure.isDead && death)) {
         job = { ...job, attempts: failure.attempts, reason: failure.reason };
       }
+      // A job that died below feature level 15 or before a restore may lack a death entry.
       if (failure?.isDead && !death && epoch === ending) {
         return await this.#findUnindexedDeath(job, true) ??
           { ...job, state: JobState.RESOLVED };

@@ -184,6 +184,11 @@ export const FEATURES = {
     version: "0.9.0",
     name: "the exact position of a copy from Kafka",
   },
+  electionClock: {
+    level: 15,
+    version: "0.9.0",
+    name: "lifetimes that elections do not shorten",
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -106,7 +106,8 @@ interface Producer {
  * Invariants:
  * 1. `#producers` is in least recently used order, and is evicted from the
  *    front.
- * 2. `#clockMs` is the sum of the time steps between the applied entries.
+ * 2. `#clockMs` is the sum of the time steps between the applied entries, except
+ *    those that `rebaseClock` skips.
  */
 export class ProducerTable implements TableSection {
   /** The histories that `finish` has moved out of this table. */
@@ -182,6 +183,14 @@ export class ProducerTable implements TableSection {
       ? appendTimeMs - this.#lastAppendMs
       : 0;
     return this.#clockMs + Math.max(0, Math.min(stepMs, CLOCK_STEP_MAX_MS));
+  }
+
+  /**
+   * Measures the next step of the clock from the append time of an entry, so that the
+   * step to that entry does not count.
+   */
+  rebaseClock(appendTimeMs: number): void {
+    if (appendTimeMs > 0) this.#lastAppendMs = appendTimeMs;
   }
 
   /**

@@ -3,6 +3,8 @@ import {
   decodeAtomicResult,
   encodeAtomicCommand,
 } from "../../../core/cluster/atomic_writes/commands.ts";
+import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { createRaiseLevelCommand } from "../../../core/cluster/features/feature_state.ts";
 import { toSectionBytes } from "../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID as logId } from "../../../core/ids.ts";
@@ -17,6 +19,23 @@ class State {
   readonly sections = new Sections({});
   nowMs = 1;
   #index = 0;
+
+  /** Applies an entry without records, as a new leader appends it, or a command. */
+  append(command = undefined): void {
+    const appendTimeMs = this.nowMs;
+    this.sections.apply(
+      committedEntry(++this.#index, { command, appendTimeMs }),
+    );
+  }
+
+  /** Alternates between a leader whose clock is ahead and one whose clock is right. */
+  alternateLeaders(aheadMs: number): void {
+    for (let election = 0; election < 60; election++) {
+      this.nowMs += election % 2 === 0 ? aheadMs : -aheadMs;
+      this.append();
+      this.write("other");
+    }
+  }
 
   /** Applies a write, and returns the kind of its result. */
   write(digest: string, { owner = 0, sequence = 0 } = {}): string {
@@ -73,6 +92,29 @@ Deno.test("IdempotencyKeys keeps a key when the clock jumps", () => {
   state.write("job");
   state.nowMs += 1_000 * HOUR_MS;
   assert.equal(state.write("job"), "duplicate");
+});
+
+Deno.test("IdempotencyKeys keeps a key through the elections of a node whose clock is ahead", () => {
+  for (const aheadMs of [0.9 * HOUR_MS, 72 * HOUR_MS]) {
+    const state = new State();
+    state.append(createRaiseLevelCommand(FEATURES.electionClock));
+    state.write("job");
+    state.alternateLeaders(aheadMs);
+    for (let hour = 1; hour <= 24; hour++) {
+      state.nowMs += HOUR_MS;
+      assert.equal(state.write("job"), "duplicate");
+    }
+    state.nowMs += 1;
+    assert.equal(state.write("job"), "applied");
+  }
+});
+
+Deno.test("IdempotencyKeys ages a key at an election below level 15, as 0.8.0 does", () => {
+  const state = new State();
+  state.append(createRaiseLevelCommand(FEATURES.ledgers));
+  state.write("job");
+  state.alternateLeaders(72 * HOUR_MS);
+  assert.equal(state.write("job"), "applied");
 });
 
 Deno.test("IdempotencyKeys keeps its layout, and drops the keys of logs that a backup omits", () => {

@@ -1,0 +1,97 @@
+/** Tests how explain() reports the outages of nodes, on synthetic log events. */
+import assert from "node:assert/strict";
+import { explain } from "../../../../cli/commands/monitor/explanations.ts";
+import {
+  explainAfterFirstElection,
+  type Line,
+  type Started,
+} from "./synthetic_events.ts";
+
+Deno.test("explain() does not take the view of an isolated node for outages of the others", () => {
+  const explanations = explainAfterFirstElection([
+    [10, "a", "member failed", { member: "c" }],
+    [10, "b", "member failed", { member: "c" }],
+    [11, "c", "member failed", { member: "a" }],
+    [40, "a", "member join", { member: "c" }],
+    [40, "c", "member join", { member: "a" }],
+  ], { a: -1, b: -1, c: -1 });
+  assert.deepEqual(explanations.map(({ incident }) => incident), [
+    "c was unreachable for at least 30 s",
+    "c could not reach a for at least 29 s",
+  ]);
+});
+
+Deno.test("explain() blames no node if all nodes have lost each other", () => {
+  const pairs = ["ab", "ac", "ba", "bc", "ca", "cb"];
+  const explanations = explainAfterFirstElection([
+    ...pairs.map(([node, member]) => [10, node, "member failed", { member }]),
+    ...pairs.map(([node, member]) => [40, node, "member join", { member }]),
+  ], { a: -1, b: -1, c: -1 });
+  assert.deepEqual(explanations.map(({ incident }) => incident).sort(), [
+    "a and b could not reach c for at least 30 s",
+    "a and c could not reach b for at least 30 s",
+    "b and c could not reach a for at least 30 s",
+  ]);
+});
+
+Deno.test("explain() does not trust one report about a node whose own log is unavailable", () => {
+  const [outage] = explainAfterFirstElection([
+    [11, "c", "member failed", { member: "b" }],
+    [40, "c", "member join", { member: "b" }],
+  ], { a: -1, c: -1 });
+  assert.equal(outage.incident, "c could not reach b for at least 29 s");
+});
+
+Deno.test("explain() does not take the report of a resumed node for an outage", () => {
+  const explainReport = (endS: number) =>
+    explainAfterFirstElection([
+      [11, "c", "member failed", { member: "b" }],
+      [endS, "c", "member join", { member: "b" }],
+    ], { a: -1, b: 100, c: -1 }).map(({ incident }) => incident);
+  assert.deepEqual(explainReport(11.1), []);
+  assert.deepEqual(explainReport(20), ["c could not reach b for at least 9 s"]);
+});
+
+Deno.test("explain() names a stall as the cause of an outage", () => {
+  const [outage] = explainAfterFirstElection([
+    [10, "a", "member failed", { member: "c" }],
+    [10, "b", "member failed", { member: "c" }],
+    [39, "c", "the process stood still", { took_ms: 34_000 }],
+    [40, "a", "member join", { member: "c" }],
+  ], { a: -1, b: -1, c: -1 });
+  assert.match(outage.cause, /^its process stalled for at least 34 s/);
+});
+
+Deno.test("explain() lists the graceful stop of a follower", () => {
+  const stop: Line[] = [
+    [10, "a", "member leave", { member: "c" }],
+    [10.1, "b", "member leave", { member: "c" }],
+  ];
+  const describe = (lines: Line[], started: Started) =>
+    explainAfterFirstElection(lines, started).map((it) =>
+      `${it.incident}: ${it.cause}`
+    );
+  assert.deepEqual(describe(stop, { a: -1, b: -1 }), [
+    "c was reported as having left: it was shut down gracefully, or removed from the cluster",
+  ]);
+  const restart: Line[] = [...stop, [40, "a", "member join", { member: "c" }]];
+  assert.deepEqual(describe(restart, { a: -1, b: -1, c: 39 }), [
+    "c was away for at least 30 s: it was shut down gracefully, or removed from the cluster",
+  ]);
+});
+
+Deno.test("explain() does not take a refuted report of a failure for an outage", () => {
+  const lines: Line[] = [
+    [50, "b", "member failed", { member: "c" }],
+    [50.002, "a", "member failed", { member: "c" }],
+    [50.008, "b", "member join", { member: "c" }],
+  ];
+  const events = lines.map(([atS, node, message, fields = {}]) => (
+    { timeMs: atS * 1_000, node, message, fields }
+  ));
+  const startedMs = new Map([["a", 0], ["b", 0], ["c", 0]]);
+  assert.deepEqual(
+    explain({ events, startedMs }).map(({ incident }) => incident),
+    ["c was reported as failed, and responded within a second"],
+  );
+});

@@ -110,7 +110,15 @@ export function findQueueProblems(info: NamedQueue): QueueFinding[] {
   // A rate limit delays jobs by design, but hung jobs may fill a limit on running jobs.
   const isHeldBack = info.isPaused || isStalled ||
     (info.isThrottled && info.limits?.runningMax === undefined);
-  if (!isHeldBack && oldest !== undefined && oldest.ageMs > JOB_AGE_MAX_MS) {
+  const isOld = !isHeldBack && oldest !== undefined &&
+    oldest.ageMs > JOB_AGE_MAX_MS;
+  if (isOld && oldest.mayBeDelayed) {
+    addFinding(
+      "old_job",
+      describeBacklog(info, oldest.ageMs),
+      `Start a worker if any are due: ${suggest("jobs")} lists them`,
+    );
+  } else if (isOld) {
     const age = formatDuration(oldest.ageMs);
     const showCommand = suggest("show", `${oldest.offset}`);
     addFinding(
@@ -142,6 +150,14 @@ function formatDeleteCommand(info: NamedQueue): string {
   const { topic } = getPlace(info);
   const name = toQueueArgument(info.queue, info.siblings ?? []);
   return formatCommand("groups delete", [name], { kind: "queue", topic });
+}
+
+/** Describes old jobs whose due times are unknown. */
+function describeBacklog(info: QueueInfo, ageMs: number): string {
+  const age = formatDuration(ageMs);
+  return `has jobs that may be delayed or overdue: the first was added an estimated ${age} ago${
+    describeOldestJob(info)
+  }`;
 }
 
 function describeOldestJob({ oldest, workers }: QueueInfo): string {

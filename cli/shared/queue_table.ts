@@ -142,6 +142,7 @@ function formatOldestJob({ oldest, open, delayed }: QueueInfo): string {
   if (open === delayed && attempts === 0) return "none due";
   // The job is delayed. The others wait for their keys, or have not been read yet.
   if (delayed > 0 && ageMs === 0 && attempts === 0 && !worker) return "-";
+  if (oldest.mayBeDelayed) return "unknown";
   const failures = attempts === 0
     ? ""
     : `, failed ${formatCount(attempts, "time")}`;
@@ -202,6 +203,7 @@ export function queueToJson({ oldest, ...info }: QueueInfo) {
       attempts: oldest.attempts,
       age_ms: oldest.ageMs,
       worker: oldest.worker ?? null,
+      ...oldest.mayBeDelayed && { may_be_delayed: true },
     },
   };
 }

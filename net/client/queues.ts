@@ -779,6 +779,7 @@ function toQueueInfo(queue: Queue): QueueInfo {
       attempts: queue.oldestAttempts,
       ageMs: Number(queue.oldestMs),
       ...queue.isOldestEstimated && { isEstimated: true },
+      ...queue.mayOldestBeDelayed && { mayBeDelayed: true },
       worker: queue.oldestWorker || undefined,
     },
   };

@@ -77,13 +77,17 @@ export function findProblems(queue: Queue): Problem[] {
     },
     !isPaused && !isStalled && !isRateLimited && ageMs > JOB_AGE_MAX_MS && {
       kind: "old_job",
-      text: `has a job that has been open for ${
-        queue.isOldestEstimated ? "an estimated" : "at least"
-      } ${formatDuration(ageMs)}`,
+      text: queue.mayOldestBeDelayed
+        ? `has jobs that may be delayed or overdue: the first was added an estimated ${
+          formatDuration(ageMs)
+        } ago`
+        : `has a job that has been open for ${
+          queue.isOldestEstimated ? "an estimated" : "at least"
+        } ${formatDuration(ageMs)}`,
       remedy: workers === 0
         ? "No worker is connected. Start one."
         : "Inspect the job, or add workers if there is a backlog.",
-      target: Number(oldestOffset),
+      target: queue.mayOldestBeDelayed ? "open" : Number(oldestOffset),
     },
     (isPaused || workers === 0) && heldMs > 0 && {
       kind: "holds_retention",

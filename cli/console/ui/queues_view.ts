@@ -166,6 +166,7 @@ export function renderOldestDueJob(queue: Queue) {
   const isDelayed = oldestAttempts === 0 &&
     (Number(queue.open) === queue.delayed || hasNoAge);
   if (oldestOffset === undefined || isDelayed) return undefined;
+  if (queue.mayOldestBeDelayed) return html`<span class="quiet">unknown</span>`;
   const details = [
     `${formatDuration(Number(oldestMs))} old`,
     queue.isOldestEstimated && "estimated",

@@ -69,6 +69,12 @@ export interface OldestJob {
   readonly ageMs: number;
   /** Set if `ageMs` is an estimate, because the job's record is archived. It can be far off. */
   readonly isEstimated?: true;
+  /**
+   * Set if this is only the first open job, because the leader has not scanned the queue
+   * and has found no job that is known to be due. `ageMs` is then 0, or an estimate of
+   * the time since the job was appended.
+   */
+  readonly mayBeDelayed?: true;
   /** The name of the worker that holds the job; undefined if there is none. */
   readonly worker: string | undefined;
 }

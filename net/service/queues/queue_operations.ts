@@ -401,6 +401,7 @@ function describeWithStats(input: QueueStatsInput) {
     oldestAttempts: oldest?.attempts,
     oldestMs: oldest?.ageMs,
     isOldestEstimated: oldest?.isEstimated,
+    mayOldestBeDelayed: oldest?.mayBeDelayed,
     oldestWorker: oldest?.worker,
   };
 }

@@ -3,6 +3,7 @@ import type {
   OldestJob,
   QueueStats,
 } from "../../../../core/cluster/queues/queue_stats.ts";
+import { findQueueLimits } from "../../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import {
   countStoredJobs,
@@ -10,6 +11,7 @@ import {
   findEarliest,
 } from "../../../../core/cluster/queues/store_state.ts";
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
+import { tryCall } from "../../../../core/errors.ts";
 import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
 import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
 import { readOrEstimateTimeMs } from "../../append_times.ts";
@@ -27,6 +29,16 @@ const OVERDUE_MS = 500;
 
 /** Maximum number of ready jobs, and of blocked ones, whose due times a search for the oldest job compares. */
 const COMPARED_JOBS_MAX = 10_000;
+
+/** Maximum number of jobs that a search for the oldest job reads ahead of the leader's scan. */
+const UNSCANNED_JOBS_MAX = 32;
+
+/** The time at which a job first became due. */
+interface DueTime {
+  readonly dueMs: number | undefined;
+  /** Set if `dueMs` lacks the job's delay, if it has one, because its record was not read. */
+  readonly isDelayUnknown?: true;
+}
 
 /** The inputs of `computeQueueStats`. */
 export interface QueueStatsInput {
@@ -129,10 +141,10 @@ export function findOldestJob(
   const { state, log, queue, nowMs } = input;
   const dueOffsets = listOldestCandidates(input);
   const firstOpen = state.finished.nextOpenOffset(log.lowestOffset);
-  const candidates = dueOffsets.length > 0 || firstOpen >= log.stableOffset
-    ? dueOffsets
-    : [firstOpen];
-  const jobs = listOldestStored(input, { isAlone: candidates.length === 0 });
+  const hasOpen = firstOpen < log.stableOffset;
+  const jobs = listOldestStored(input, {
+    isAlone: dueOffsets.length === 0 && !hasOpen,
+  });
   const waiter = queue?.mover.oldestWaiters.find();
   if (isCold(waiter)) return waiter;
   if (waiter !== undefined) {
@@ -144,24 +156,68 @@ export function findOldestJob(
       worker: queue?.describe(offset)?.worker,
     });
   }
-  for (const offset of candidates) {
-    const dueMs = readDueTime(input, offset);
-    if (isCold(dueMs)) return dueMs;
-    const job = queue?.describe(offset);
-    const isArchived = offset < log.packedOffset &&
-      !log.isInLocalPack(offset) &&
-      !state.store.returned.has(offset);
-    jobs.push({
-      offset,
-      attempts: state.failed.get(offset)?.attempts ?? 0,
-      ageMs: Math.max(0, nowMs - (dueMs ?? nowMs)),
-      ...isArchived && { isEstimated: true },
-      worker: job?.state === "held"
-        ? queue?.absentWorker
-        : job?.worker ?? job?.lease?.worker,
-    });
+  for (const offset of dueOffsets) {
+    const time = readDueTime(input, offset);
+    if (isCold(time)) return time;
+    jobs.push(describeJob(input, offset, time));
+  }
+  if (dueOffsets.length === 0 && hasOpen) {
+    const job = findFirstDueJob(input, firstOpen);
+    if (isCold(job)) return job;
+    jobs.push(job);
   }
   return jobs.sort((a, b) => b.ageMs - a.ageMs || a.offset - b.offset)[0];
+}
+
+/**
+ * Returns the first due job of a queue that has none in memory. If a bounded search
+ * finds none, it returns the first open job, with `mayBeDelayed` unless the leader has
+ * scanned all jobs.
+ */
+function findFirstDueJob(
+  input: QueueStatsInput,
+  firstOpen: number,
+): OldestJob | Cold {
+  const { state, log, queue, nowMs } = input;
+  const isDue = ({ dueMs = Infinity, isDelayUnknown }: DueTime): boolean =>
+    dueMs <= nowMs && !isDelayUnknown;
+  const firstTime = readDueTime(input, firstOpen);
+  if (isCold(firstTime)) return firstTime;
+  const first = describeJob(input, firstOpen, firstTime);
+  if (queue?.isScanned || isDue(firstTime)) return first;
+  let [offset, time] = [firstOpen, firstTime];
+  // A job with an unknown delay ends the search, because it may be the oldest.
+  for (let count = 1; count < UNSCANNED_JOBS_MAX; count++) {
+    offset = state.finished.nextOpenOffset(offset + 1);
+    if (time.isDelayUnknown || offset >= log.stableOffset) break;
+    // A record that is cold or unreadable must not hold up the statistics.
+    const next = tryCall(() => readDueTime(input, offset));
+    if (next === undefined || isCold(next)) break;
+    time = next;
+    if (isDue(time)) return describeJob(input, offset, time);
+  }
+  return { ...first, mayBeDelayed: true };
+}
+
+/** Returns the statistics of an open job that is not in the store. */
+function describeJob(
+  { state, log, queue, nowMs }: QueueStatsInput,
+  offset: number,
+  { dueMs }: DueTime,
+): OldestJob {
+  const job = queue?.describe(offset);
+  const isArchived = offset < log.packedOffset &&
+    !log.isInLocalPack(offset) &&
+    !state.store.returned.has(offset);
+  return {
+    offset,
+    attempts: state.failed.get(offset)?.attempts ?? 0,
+    ageMs: Math.max(0, nowMs - (dueMs ?? nowMs)),
+    ...isArchived && { isEstimated: true },
+    worker: job?.state === "held"
+      ? queue?.absentWorker
+      : job?.worker ?? job?.lease?.worker,
+  };
 }
 
 /**
@@ -221,26 +277,35 @@ function listOldestStored(
 function readDueTime(
   { replica, state, log, queue, nowMs }: QueueStatsInput,
   offset: number,
-): number | undefined | Cold {
+): DueTime | Cold {
   const { attempts, dueMs = 0 } = state.failed.get(offset) ?? {};
   // A job that was postponed, and has never failed, is like a delayed one.
-  if (attempts === 0 && dueMs > SUPERSEDED_DUE_MS) return dueMs;
+  if (attempts === 0 && dueMs > SUPERSEDED_DUE_MS) return { dueMs };
   // `OldestWaiters` knows when a job that has failed in the store was first due.
   if (state.store.returned.has(offset)) {
     const job = queue?.describe(offset) ??
       new JobStore(replica, state, log).readReturned(offset);
     if (isCold(job)) return job;
-    return Math.max(job.dueMs, job.appendTimeMs) || undefined;
+    return { dueMs: Math.max(job.dueMs, job.appendTimeMs) || undefined };
   }
+  const ignoresDelays = findQueueLimits(replica, state)?.ignoresDelays === 1;
+  let isDelayKnown = ignoresDelays;
   const timeMs = readOrEstimateTimeMs(log, { offset, nowMs }, () => {
     const batch = readSingleRecord(log, offset);
     if (batch === undefined || isCold(batch)) return batch;
+    if (ignoresDelays) return batch.appendTimeMs;
     const { headers } = decodeRecord(batch.buffer, batch.recordsStart);
+    isDelayKnown = true;
     return Math.max(batch.appendTimeMs, parseNotBefore(headers));
   });
-  if (timeMs === undefined || isCold(timeMs)) return timeMs;
+  if (isCold(timeMs)) return timeMs;
+  if (timeMs === undefined || offset >= log.packedOffset) {
+    return { dueMs: timeMs };
+  }
   // An estimate lacks the delay that the header of the record sets.
-  return offset < log.packedOffset
-    ? Math.max(timeMs, queue?.estimateDueMs(offset) ?? 0)
-    : timeMs;
+  const scannedDueMs = queue?.estimateDueMs(offset) ?? 0;
+  return {
+    dueMs: Math.max(timeMs, scannedDueMs),
+    ...!isDelayKnown && scannedDueMs === 0 && { isDelayUnknown: true },
+  };
 }

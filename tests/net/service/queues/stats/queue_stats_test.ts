@@ -1,0 +1,70 @@
+/** Tests the oldest job of a queue whose jobs the leader has not scanned. */
+import assert from "node:assert/strict";
+import { ProglogError } from "../../../../../core/errors.ts";
+import { computeQueueStats } from "../../../../../net/service/queues/stats/queue_stats.ts";
+import { DAY_MS, type Fixture, testQueue } from "../queue_fixture.ts";
+
+/** Returns the oldest job as seen by a leader that has not opened the queue. */
+function findOldest({ group, state, log, time }: Fixture, overrides = {}) {
+  return computeQueueStats({
+    replica: group,
+    state,
+    log: new Proxy(log, {
+      get: (target, name) => {
+        const value = overrides[name] ?? target[name];
+        return typeof value === "function" ? value.bind(target) : value;
+      },
+    }),
+    queue: undefined,
+    nowMs: time.wallMs() + 60_000,
+  }).oldest;
+}
+
+testQueue(
+  "computeQueueStats() skips the delayed jobs of a queue without a worker",
+  async (f) => {
+    await f.add(4, { delayMs: DAY_MS });
+    await f.add(2);
+    const { offset, ageMs, mayBeDelayed } = findOldest(f);
+    assert.deepEqual([offset, mayBeDelayed], [4, undefined]);
+    assert.ok(ageMs >= 60_000);
+    assert.equal(f.stats.oldest.offset, 4);
+  },
+);
+
+testQueue(
+  "computeQueueStats() reads a bounded number of delayed jobs",
+  async (f) => {
+    await f.add(1_000, { delayMs: DAY_MS });
+    await f.add(1);
+    let readCount = 0;
+    const { offset, ageMs, mayBeDelayed } = findOldest(f, {
+      read: (options) => {
+        readCount += 1;
+        return f.log.read(options);
+      },
+    });
+    assert.deepEqual([offset, ageMs, mayBeDelayed], [0, 0, true]);
+    assert.ok(readCount < 100);
+  },
+);
+
+for (const place of ["the archive", "an unreadable local pack"]) {
+  testQueue(
+    `computeQueueStats() does not claim that a job in ${place} is due`,
+    async (f) => {
+      await f.add(4, { delayMs: DAY_MS });
+      const isLocal = place !== "the archive";
+      const { offset, mayBeDelayed } = findOldest(f, {
+        packedOffset: 4,
+        isInLocalPack: () => isLocal,
+        estimatePackedTimeMs: () => f.time.wallMs(),
+        read: () => {
+          assert.ok(isLocal);
+          throw new ProglogError("corrupt", "Cannot read the pack");
+        },
+      });
+      assert.deepEqual([offset, mayBeDelayed], [0, true]);
+    },
+  );
+}

@@ -15,9 +15,20 @@ export const PRODUCER_ACTIVE_MS = HOUR_MS;
 /** The precision of the times of use. It keeps most appends from reordering the map. */
 const REFRESH_INTERVAL_MS = 10_000;
 
+/**
+ * A moment on the two clocks that measure idle time. A producer is idle once either has
+ * advanced by `PRODUCER_ACTIVE_MS`: the wall clock can jump back, and the table's clock
+ * stops while no entries are applied.
+ */
+export interface ProducerTime {
+  readonly wallMs: number;
+  /** The time on the clock of the producer table, which counts the total. */
+  readonly tableMs: number;
+}
+
 interface ActiveProducer {
   readonly subject: string;
-  readonly usedMs: number;
+  readonly used: ProducerTime;
 }
 
 /** The producers that have recently appended through this node. */
@@ -32,28 +43,30 @@ export class ActiveProducers {
   }
 
   /** Records an append of a producer. Returns false if the producer is not tracked. */
-  refresh(key: ProducerKey, nowMs: number): boolean {
+  refresh(key: ProducerKey, now: ProducerTime): boolean {
     const producer = this.#producers.get(key);
     if (producer === undefined) return false;
-    if (Math.abs(nowMs - producer.usedMs) >= REFRESH_INTERVAL_MS) {
-      this.#producers.setLast(key, {
-        subject: producer.subject,
-        usedMs: nowMs,
-      });
+    const { subject, used } = producer;
+    if (
+      Math.abs(now.wallMs - used.wallMs) >= REFRESH_INTERVAL_MS ||
+      Math.abs(now.tableMs - used.tableMs) >= REFRESH_INTERVAL_MS
+    ) {
+      this.#producers.setLast(key, { subject, used: now });
     }
     return true;
   }
 
   /** Starts to track a producer. */
-  add(key: ProducerKey, subject: string, nowMs: number): void {
-    this.#producers.set(key, { subject, usedMs: nowMs });
+  add(key: ProducerKey, subject: string, now: ProducerTime): void {
+    this.#producers.set(key, { subject, used: now });
     this.#counts.add(subject, 1);
   }
 
   /** Evicts the idle and the excess producers, and counts the others by subject. */
-  count(nowMs: number): Holdings {
-    for (const [key, { subject, usedMs }] of this.#producers) {
-      const isActive = nowMs - usedMs < PRODUCER_ACTIVE_MS;
+  count(now: ProducerTime): Holdings {
+    for (const [key, { subject, used }] of this.#producers) {
+      const isActive = now.wallMs - used.wallMs < PRODUCER_ACTIVE_MS &&
+        now.tableMs - used.tableMs < PRODUCER_ACTIVE_MS;
       if (isActive && this.#producers.size <= this.#countMax) break;
       this.#producers.delete(key);
       this.#counts.add(subject, -1);

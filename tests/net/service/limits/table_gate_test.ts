@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID as logId } from "../../../../core/ids.ts";
-import { HOUR_MS } from "../../../../core/timing/time.ts";
+import { DAY_MS, HOUR_MS, MINUTE_MS } from "../../../../core/timing/time.ts";
 import { TableGate } from "../../../../net/service/limits/table_gate.ts";
 
 function createGate(sections = new Sections({})): TableGate {
@@ -45,6 +45,54 @@ Deno.test("admitProducer() admits a stored producer beyond the quota on a new le
   assert.equal(gate.count("producers", HOUR_MS).used, 1);
   assert.equal(gate.count("producers", HOUR_MS + 1).used, 0);
 });
+
+const START_MS = 100 * DAY_MS;
+const AHEAD_MS = START_MS + 3 * DAY_MS;
+/** The time of an append, and the times of the entries that follow it. */
+const CLOCK_JUMPS = {
+  "a clock that was ahead is corrected": [
+    AHEAD_MS,
+    START_MS,
+    START_MS + HOUR_MS,
+  ],
+  "a clock jumps back and then forward": [
+    START_MS,
+    START_MS - 3 * DAY_MS,
+    START_MS + MINUTE_MS,
+  ],
+  "another leader's clock was ahead": [
+    START_MS,
+    AHEAD_MS,
+    START_MS + MINUTE_MS,
+  ],
+};
+
+for (const [name, [firstMs, ...laterTimes]] of Object.entries(CLOCK_JUMPS)) {
+  Deno.test(`count() has the same producers in the total and the holdings after ${name}`, () => {
+    const sections = new Sections({});
+    const gate = createGate(sections);
+    const apply = (appendTimeMs: number, marks = []): void =>
+      sections.producers.apply({ logId, baseOffset: 0, appendTimeMs, marks });
+    const append = (producerId: bigint, nowMs: number): void => {
+      assert.equal(admit(gate, producerId, nowMs), undefined);
+      apply(nowMs, [
+        { producerId, epoch: 0, sequence: 1, relativeOffset: 0, count: 1 },
+      ]);
+    };
+    const count = (nowMs: number): number[] => {
+      const { used, holdings } = gate.count("producers", nowMs);
+      return [used, holdings.total];
+    };
+    append(1n, firstMs);
+    assert.deepEqual(count(firstMs), [1, 1]);
+    for (const timeMs of laterTimes) apply(timeMs);
+    const nowMs = laterTimes.at(-1)!;
+    assert.deepEqual(count(nowMs), [0, 0]);
+    append(2n, nowMs);
+    assert.deepEqual(count(nowMs + MINUTE_MS), [1, 1]);
+    assert.deepEqual(count(nowMs + HOUR_MS), [0, 0]);
+  });
+}
 
 Deno.test("run() releases the entries of a failed change, and bounds the internal entries of a subject", async () => {
   const gate = createGate();

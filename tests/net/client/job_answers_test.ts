@@ -504,6 +504,56 @@ Deno.test("a job that has died twice keeps its attempts and its stack through a 
   assert.equal((await settle(queue.get("a"))).attempts, 6);
 });
 
+Deno.test("a job that is retried between two resets keeps its last ending", async () => {
+  const { world, client, settle } = await start();
+  const queue = client.queue("mail", { attemptsMax: 1 });
+  const name = { log: "mail", queue: "workers" };
+  const ids = ["discarded", "dead", "done", "silent"];
+  const reset = () =>
+    settle(
+      client.cursors.reset({ log: "mail", cursor: "workers", start: "latest" }),
+    );
+  const run = async (handler) => {
+    const worker = queue.work(handler, { worker: "w" });
+    await runFor(world, 3_000);
+    await settle(worker.close());
+  };
+  const describe = async () => {
+    const jobs = await settle(Promise.all([
+      ...ids.map((id) => queue.get(id)),
+      ...ids.map((_, offset) => client.queues.job({ ...name, offset })),
+    ]));
+    return jobs.map((job) =>
+      `${job.state} ${job.attempts} ${job.reason ?? job.error}`
+    );
+  };
+  await settle(queue.addBulk(ids.map((id) => ({ id, data: id }))));
+  await run((job) => job.dead("first"));
+  await reset();
+  await settle(client.queues.discardJobs({ ...name, offsets: [0] }));
+  for (const id of ids.slice(1)) await settle(queue.retry(id));
+  await run((job) => {
+    if (job.data === "dead") return job.dead("second");
+    return job.data === "done" ? "sent" : undefined;
+  });
+  const before = await describe();
+  assert.equal(before[1], "dead 2 second");
+  for (let round = 0; round < 2; round++) {
+    await reset();
+    assert.deepEqual(await describe(), before);
+    const dead = await settle(
+      Array.fromAsync(client.queues.jobs({ ...name, state: "dead" })),
+    );
+    assert.deepEqual(dead.map((job) => [job.offset, job.attempts]), [[1, 2]]);
+    const [info] = await settle(Array.fromAsync(client.queues.list()));
+    assert.equal(info.deadLetters, 1);
+  }
+  await settle(queue.retry("dead"));
+  await run((job) => job.dead("third"));
+  await reset();
+  assert.equal((await describe())[1], "dead 3 third");
+});
+
 Deno.test("a renamed topic does not take the letters of a deleted one for its own", async () => {
   const { world, client, settle } = await start();
   for (const topic of ["mail", "draft"]) {

@@ -366,10 +366,12 @@ export class JobInspector {
         attempts,
         reason,
       }, isDead);
-      if (deadJob !== undefined) return deadJob;
-      if (offset < this.queue.store.startOffset && (job.record || registered)) {
-        return await this.#describeSkippedJob(job);
+      const isSkipped = offset < this.queue.store.startOffset &&
+        (job.record || registered);
+      if (deadJob && !(isSkipped && await this.#isSuperseded(deadJob))) {
+        return deadJob;
       }
+      if (isSkipped) return await this.#describeSkippedJob(job);
       job = { ...job, attempts, reason };
     }
     // A queue also finishes the jobs that a trim deletes. A job without its record is
@@ -416,6 +418,20 @@ export class JobInspector {
       : undefined;
   }
 
+  /** Reports whether the letter of a job before the queue's start was resolved by a retry that has ended. */
+  async #isSuperseded({ offset, state }: InspectedJob): Promise<boolean> {
+    const [raftGroup, { queue }, { signal }] = [
+      this.#raftGroup,
+      this,
+      this.#call,
+    ];
+    if (state !== JobState.RESOLVED) return false;
+    const epoch = await findEndingEpoch(raftGroup, { queue, offset }, signal);
+    if (typeof epoch !== "number") return false;
+    const ended = { queue: { ...queue, epoch }, offset };
+    return (await readDeath(raftGroup, ended, signal))?.isRetried === true;
+  }
+
   /** Describes a job before the queue's start. It may have ended before a reset. Throws `not_found`. */
   async #describeSkippedJob(job: InspectedJob): Promise<InspectedJob> {
     const { offset } = job;
@@ -458,6 +474,8 @@ export class JobInspector {
       job = addFailures(job, entries);
       // The jobs that had ended include those that a trim had deleted before they ran.
       if (epoch === ending && job.record) return job;
+      // The retry has superseded the deaths of earlier epochs.
+      if (epoch === ending && death) break;
     }
     // A restored queue starts at the first record, whatever became of the earlier jobs.
     const origin = findOrigin(raftGroup.replica, queue.logId);

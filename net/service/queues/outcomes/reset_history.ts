@@ -24,8 +24,10 @@ import {
 } from "../../ledger/types.ts";
 import {
   type AgedDeath,
+  decodeDeath,
   type JobLedger,
   locateLog,
+  parseEntryKey,
   readDeath,
   readEntry,
 } from "./job_entries.ts";
@@ -39,6 +41,8 @@ export const HISTORY = struct({
 
 /** Maximum number of ranges. The entry keeps the last ones. */
 const RANGES_MAX = 10_000;
+/** Maximum number of ledger entries that the resets of all partitions of a topic read. */
+const SCANNED_ENTRIES_MAX = 500_000;
 const KEY = /^e(\d+) (.*)$/;
 
 /** The jobs that had ended before the resets of a queue. */
@@ -54,7 +58,8 @@ interface PendingReset {
 
 /**
  * Stores the history that holds after a reset. Readers use only its part below the start
- * of the queue, so it does no harm if the reset then fails.
+ * of the queue, and prefer the entries of the current epoch, so it does no harm if the reset
+ * then fails.
  */
 export async function recordReset(
   source: JobLedger,
@@ -65,19 +70,31 @@ export async function recordReset(
   const runs = [{ start: startOffset, end: finished.floor }, ...finished.runs]
     .map(({ start, end }) => ({ start, end: Math.min(end, toOffset), epoch }))
     .filter(({ start, end }) => start < end);
-  if (runs.length === 0) return;
+  const retried = await listRetriedJobs(source, { queue, toOffset }, signal);
+  if (runs.length === 0 && retried.size === 0) return;
   // A job that is parked from now on is not in `runs`.
   const stored = await listStoredJobs();
   const earlier = await readHistory(source, queue, signal);
+  // A retried job that has ended again has done so in this epoch. If the store is too
+  // large to read, that is certain only of the dead ones.
+  const open = new Set(stored);
+  const ended = [...retried]
+    .filter(([offset, { isDead }]) => stored ? !open.has(offset) : isDead)
+    .map(([offset]) => offset);
+  const earlierRanges = earlier.ranges
+    .map((range) => ({ ...range, end: Math.min(range.end, startOffset) }))
+    .filter(({ start, end }) => start < end);
   const all = [
-    ...earlier.ranges
-      .map((range) => ({ ...range, end: Math.min(range.end, startOffset) }))
-      .filter(({ start, end }) => start < end),
-    ...omitOffsets(runs, stored ?? []),
-  ];
-  const unknownEnd = stored === undefined
+    ...omitOffsets(earlierRanges, ended),
+    ...toRanges(ended, epoch),
+    ...omitOffsets(runs, open),
+  ].sort((a, b) => a.start - b.start);
+  const unknownEnd = stored === undefined && runs.length > 0
     ? runs.at(-1)!.end
-    : all.at(-RANGES_MAX - 1)?.end ?? Math.min(earlier.unknownEnd, startOffset);
+    : Math.max(
+      all.at(-RANGES_MAX - 1)?.end ?? 0,
+      Math.min(earlier.unknownEnd, startOffset),
+    );
   const ranges = all.filter(({ end }) => end > unknownEnd);
   const { ledgers } = source;
   const value = encode(HISTORY, { unknownEnd, ranges });
@@ -88,6 +105,32 @@ export async function recordReset(
   };
   await ledgers.create(entry.ownerId);
   await ledgers.withLocks([entry], () => ledgers.write({}, [entry]));
+}
+
+/**
+ * Returns the jobs below the start of a queue that have been retried since its last reset,
+ * by offset. Only such jobs have a death entry in the current epoch.
+ */
+async function listRetriedJobs(
+  { replica, ledgers }: JobLedger,
+  { queue, toOffset }: Pick<PendingReset, "queue" | "toOffset">,
+  signal: AbortSignal,
+): Promise<Map<number, { readonly isDead: boolean }>> {
+  const jobs = new Map<number, { readonly isDead: boolean }>();
+  const end = Math.min(queue.store.startOffset, toOffset);
+  // A retry writes to the store.
+  if (end === 0 || queue.store.summary.version === 0) return jobs;
+  const { ownerId, partition } = locateLog(replica, queue.logId);
+  const partitionCount = replica.topics.findByLog(ownerId)!.topic.logIds.length;
+  const countMax = Math.ceil(SCANNED_ENTRIES_MAX / partitionCount);
+  for await (const entry of ledgers.scanRecent(ownerId, countMax, signal)) {
+    const key = parseEntryKey(entry.key);
+    if (key?.kind !== "death" || key.partition !== partition) continue;
+    if (key.name !== queue.name || key.epoch !== queue.epoch) continue;
+    if (key.offset >= end || jobs.has(key.offset)) continue;
+    jobs.set(key.offset, { isDead: !decodeDeath(entry).isRetried });
+  }
+  return jobs;
 }
 
 /** Returns the epoch in which a job below the start of its queue has ended, if it has. */
@@ -167,6 +210,17 @@ async function readHistory(
 function toKey({ replica }: JobLedger, { logId, name }: QueueState): LedgerKey {
   const { ownerId, partition } = locateLog(replica, logId);
   return { ownerId, key: formatHistoryKey({ partition, name }) };
+}
+
+/** Returns the ascending ranges that consist of some offsets. */
+function toRanges(offsets: Iterable<number>, epoch: number): History["ranges"] {
+  const ranges: { start: number; end: number; epoch: number }[] = [];
+  for (const offset of Float64Array.from(offsets).sort()) {
+    const last = ranges.at(-1);
+    if (last?.end === offset) last.end += 1;
+    else ranges.push({ start: offset, end: offset + 1, epoch });
+  }
+  return ranges;
 }
 
 /** Splits ascending ranges so that they exclude some offsets. */

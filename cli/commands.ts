@@ -3,10 +3,14 @@
  * does not load client code, and a subcommand does not load its siblings.
  */
 import { assert } from "../core/assert.ts";
-import { type AnyCommand, Command } from "./options/commander.ts";
+import { type AnyCommand, Command, Option } from "./options/commander.ts";
 import { FORMER_COMMANDS, resolveAlias } from "./options/former_commands.ts";
 import { findHelpGroup } from "./options/help_format.ts";
-import { defineCommand } from "./options/options.ts";
+import {
+  commandLineOnly,
+  defineCommand,
+  findOption,
+} from "./options/options.ts";
 
 type Loader = () => Promise<AnyCommand>;
 
@@ -210,6 +214,7 @@ export async function addCommands(
   for (const command of commands) {
     command.helpGroup(findHelpGroup(command.name()));
     nameSuccessor(command, command.name());
+    acceptYesInDeletions(command);
     program.addCommand(command, { hidden: isFormer(command.name()) });
   }
 }
@@ -250,6 +255,20 @@ async function load(
     nameSuccessor(child, `${path} ${child.name()}`);
   }
   return command;
+}
+
+/**
+ * Adds a hidden --yes to the commands of a tree that delete something without a prompt,
+ * so that a script can pass it to every deletion.
+ */
+function acceptYesInDeletions(command: AnyCommand): void {
+  const isDeletion = ["delete", "remove", "revoke"].includes(command.name()) ||
+    findOption(command, "delete") !== undefined;
+  if (isDeletion && findOption(command, "yes") === undefined) {
+    const option = new Option("--yes", "has no effect: there is no prompt");
+    command.addOption(commandLineOnly(option).hideHelp());
+  }
+  command.commands.forEach(acceptYesInDeletions);
 }
 
 /** Ends the help of a former command with the name of its successor. */

@@ -6,7 +6,11 @@ import type { Command } from "commander";
 import { completionScript } from "../../cli/commands/help/completion.ts";
 import { buildProgram } from "../../cli/main.ts";
 import { FORMER_COMMANDS } from "../../cli/options/former_commands.ts";
-import { findOption, visibleCommands } from "../../cli/options/options.ts";
+import {
+  commandPath,
+  findOption,
+  visibleCommands,
+} from "../../cli/options/options.ts";
 import { SETTING_NAMES } from "../../cli/options/setting_names.ts";
 import { collectOptionNames } from "../../cli/options/settings.ts";
 import { TestCluster } from "./support/cluster.ts";
@@ -267,4 +271,18 @@ Deno.test("every command that the source quotes is visible, and has the quoted o
       );
   });
   assert.deepEqual(wrong.map(({ file, line }) => `${file}: ${line}`), []);
+});
+
+Deno.test("buildProgram() lets every command that deletes something accept --yes", async () => {
+  const program = await buildProgram();
+  const findRejecting = (command) => {
+    const deletes =
+      /^(delete|remove|revoke|discard|abort)$/.test(command.name()) ||
+      findOption(command, "delete") !== undefined;
+    return [
+      ...deletes && !findOption(command, "yes") ? [commandPath(command)] : [],
+      ...command.commands.flatMap(findRejecting),
+    ];
+  };
+  assert.deepEqual(findRejecting(program), []);
 });

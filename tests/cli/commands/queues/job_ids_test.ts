@@ -238,7 +238,10 @@ Deno.test("queues schedule declares and deletes a schedule, and lists its runs",
       (await run("queues schedule mail")).out,
       /^digest +0 8 \* \* \* \(Asia\/Tokyo\) .*\(in /m,
     );
-    assert.equal((await run("queues schedule mail tick --delete")).code, 0);
+    assert.equal(
+      (await run("queues schedule mail tick --delete --yes")).code,
+      0,
+    );
     assert.match(
       (await run("queues schedule mail tick --delete")).out,
       /does not exist/,

@@ -18,9 +18,10 @@ export function planReport(
   plan: Plan,
   { dryRun }: { readonly dryRun?: boolean },
 ): PlanReport {
-  const { rejection, voters, jobs = 0, letters = 0 } = plan;
+  const { rejection, voters, jobs = 0, storedJobs, letters = 0 } = plan;
   const remarks = [...plan.remarks];
-  if (jobs > 0) remarks.push(describeDeletedJobs(jobs));
+  const jobCount = jobs + (storedJobs?.count ?? 0);
+  if (jobCount > 0) remarks.push(describeDeletedJobs(jobCount, storedJobs));
   if (letters > 0) remarks.push(describeDeletedLetters(letters));
   return {
     ...plan,
@@ -46,9 +47,16 @@ function describeDeletedLetters(count: number): string {
   return `this deletes ${jobs}, which can then no longer be retried`;
 }
 
-function describeDeletedJobs(count: number): string {
+function describeDeletedJobs(
+  count: number,
+  stored: Plan["storedJobs"],
+): string {
+  const bound = stored?.isBound && stored.count > 0 ? "up to " : "";
+  const part = stored?.count
+    ? ` (${bound}${stored.count} waiting on disk)`
+    : "";
   const jobs = count === 1 ? "1 open job" : `${count} open jobs`;
-  return `this deletes ${jobs}, which the workers have not finished`;
+  return `this deletes ${bound}${jobs}${part}, which the workers have not finished`;
 }
 
 function voterReport(set: VoterSet): Fields<api.VoterSet> {

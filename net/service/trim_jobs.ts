@@ -3,6 +3,7 @@
  * its records. Retention does not do that, so it deletes no job that waits in a store.
  */
 import { countStoredJobs } from "../../core/cluster/queues/store_state.ts";
+import type { Plan } from "../../core/cluster/retention/plan.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { LogId, Offset } from "../../core/ids.ts";
 import { getLogId } from "./logs/live_logs.ts";
@@ -107,12 +108,12 @@ async function trimStore(
   });
 }
 
-/** Returns the remark of a plan on the stored jobs that the trims of some logs delete, if any. */
-export async function describeTrimmedJobs(
+/** Counts the open stored jobs that the trims of some logs delete. */
+export async function countTrimmedJobs(
   raftGroup: RaftGroup,
   call: Call,
   logs: readonly (TrimBound & { readonly logId: LogId })[],
-): Promise<string[]> {
+): Promise<NonNullable<Plan["storedJobs"]>> {
   const { replica } = raftGroup;
   let [count, isBound] = [0, false];
   for (const { logId, ...bound } of logs) {
@@ -135,11 +136,5 @@ export async function describeTrimmedJobs(
       isBound ||= offsets === undefined;
     }
   }
-  if (count === 0) return [];
-  const jobs = count === 1
-    ? "1 open job that waits"
-    : `${count} open jobs that wait`;
-  return [
-    `this also deletes ${isBound ? "up to " : ""}${jobs} on disk`,
-  ];
+  return { count, isBound };
 }

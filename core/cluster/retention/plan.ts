@@ -19,8 +19,14 @@ export interface Plan {
   readonly records: number;
   /** Approximate size of those records on disk. */
   readonly bytes: number;
-  /** Number of open jobs that the change deletes from queues that remain. */
+  /** Number of open jobs that the change deletes from queues that remain, without `storedJobs`. */
   readonly jobs?: number;
+  /** The open jobs that the change deletes from the stores of those queues. */
+  readonly storedJobs?: {
+    readonly count: number;
+    /** Whether `count` is only an upper bound. */
+    readonly isBound: boolean;
+  };
   /** Upper bound of the unresolved dead letters that the change deletes. */
   readonly letters?: number;
   /**

@@ -31,7 +31,7 @@ import { planReport } from "../plan_report.ts";
 import { addResultsRemark } from "../queues/erasure/result_erasure.ts";
 import { checkTrimTime } from "../records/trim_time.ts";
 import type { ServedLog } from "../replica.ts";
-import { describeTrimmedJobs, trimStores } from "../trim_jobs.ts";
+import { countTrimmedJobs, trimStores } from "../trim_jobs.ts";
 import type { Call } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
 
@@ -83,7 +83,7 @@ async function trimOnLeader(
   const startOffset = resolveTrimOffset(raftGroup, log, request);
   if (isCold(startOffset)) return startOffset;
   const deletions = [{ logId: getLogId(log), startOffset }];
-  const jobRemarks = await describeTrimmedJobs(raftGroup, call, [{
+  const storedJobs = await countTrimmedJobs(raftGroup, call, [{
     ...request,
     ...deletions[0]!,
   }]);
@@ -107,7 +107,7 @@ async function trimOnLeader(
       raftGroup,
       addTransactionRemarks(
         raftGroup,
-        { ...effect, remarks: [...effect.remarks, ...jobRemarks] },
+        { ...effect, storedJobs },
         deletions,
       ),
       state.id,

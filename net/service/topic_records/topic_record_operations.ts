@@ -22,7 +22,7 @@ import { findLiveTopic, noSuchTopicError } from "../logs/live_topics.ts";
 import { partitionsWithCursors } from "../logs/log_plans.ts";
 import { addTransactionRemarks } from "../logs/transaction_remarks.ts";
 import { planReport } from "../plan_report.ts";
-import { describeTrimmedJobs, trimWithJobs } from "../trim_jobs.ts";
+import { countTrimmedJobs, trimWithJobs } from "../trim_jobs.ts";
 import { ResultErasure } from "../queues/erasure/result_erasure.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import {
@@ -133,7 +133,7 @@ async function trimTopic(
     startOffset: offsets[partition]!,
     beforeTimeMs: beforeLatest ? undefined : beforeTimeMs,
   }));
-  const jobRemarks = await describeTrimmedJobs(raftGroup, call, deletions);
+  const storedJobs = await countTrimmedJobs(raftGroup, call, deletions);
   raftGroup.guard.authorize(call.peer, name, "delete");
   if (topic.logIds.some((id) => replica.logs.get(id) === undefined)) {
     throw replacedTopicError("trim", name);
@@ -148,7 +148,7 @@ async function trimTopic(
   const plan = erasure.describe(
     addTransactionRemarks(
       raftGroup,
-      { ...effect, remarks: [...effect.remarks, ...jobRemarks] },
+      { ...effect, storedJobs },
       deletions,
     ),
   );

@@ -267,11 +267,18 @@ Deno.test("queues show and topics trim claim only what has happened to a job", (
     await until(
       "the delayed job is parked",
       async () =>
-        /also deletes 1 open job /.test(
+        /\(1 waiting on disk\)/.test(
           (await run("topics trim one --before latest --dry-run")).out,
         ),
     );
     await worker.close();
+    await run("produce --topic one --job-id ready 1");
+    for (const before of ["latest", "4"]) {
+      const { out } = await run(`topics trim one --before ${before} --dry-run`);
+      assert.deepEqual(out.match(/^.*open job.*$/gm), [
+        "this deletes 2 open jobs (1 waiting on disk), which the workers have not finished",
+      ]);
+    }
 
     await run("topics trim one.dead --before latest --yes");
     assert.match(
@@ -281,7 +288,7 @@ Deno.test("queues show and topics trim claim only what has happened to a job", (
     for (const option of ["--erase-result-of corrected", "--before 0"]) {
       const { code, out, err } = await run(`topics trim one ${option} --yes`);
       assert.equal(code, 0, err);
-      assert.doesNotMatch(out + err, /also deletes/, option);
+      assert.doesNotMatch(out + err, /open job/, option);
     }
   }));
 

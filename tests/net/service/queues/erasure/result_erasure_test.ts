@@ -229,7 +229,7 @@ Deno.test("the plan of a trim counts the stored jobs that were added before its 
         mode: "dry_run",
       });
       assert.equal(
-        Number(/also deletes (\d+) open/.exec(remarks.join())?.[1] ?? 0),
+        Number(/\((\d+) waiting on disk/.exec(remarks.join())?.[1] ?? 0),
         count,
       );
     }

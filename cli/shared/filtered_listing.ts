@@ -3,6 +3,7 @@
  * with the scope of the listing, so it does not reveal whether anything hidden exists.
  */
 import { isProglogError } from "../../core/errors.ts";
+import type { ProglogClient } from "../../net/client/mod.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { printNotice } from "../terminal/output.ts";
 import { withClient } from "./connection.ts";
@@ -36,6 +37,26 @@ export async function warnIfFiltered(
       missing.join(", ")
     }`,
   );
+}
+
+/**
+ * Returns the words that qualify a message about a missing resource, or the empty string
+ * if the user has all of the permissions. If the cluster cannot answer, it returns the words.
+ */
+export async function qualifyIfFiltered(
+  { access }: Pick<ProglogClient, "access">,
+  permissions: readonly ListingPermission[],
+): Promise<string> {
+  try {
+    const missing = await findMissingPermissions(
+      permissions,
+      (it) => access.explain(it),
+    );
+    if (missing.length === 0) return "";
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+  }
+  return " that you are permitted to see";
 }
 
 /**

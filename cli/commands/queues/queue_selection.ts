@@ -15,6 +15,10 @@ import {
   topicOption,
   withTopicWarning,
 } from "../../shared/topic_option.ts";
+import {
+  qualifyIfFiltered,
+  toReaderPermissions,
+} from "../../shared/filtered_listing.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 import {
   type NamedQueue,
@@ -122,12 +126,15 @@ export async function resolveQueues(
   if (chosen.length > 0) return chosen;
   // This throws if the log does not exist.
   await client.logs.describe(name);
-  throw new ProglogError(
-    "not_found",
-    queues.length > 0
-      ? `There is no queue "${queue}" on topic "${name}": it has ${choices}`
-      : `${subject} has no queue that you are permitted to see`,
-  );
+  if (queues.length > 0) {
+    throw new ProglogError(
+      "not_found",
+      `There is no queue "${queue}" on topic "${name}": it has ${choices}`,
+    );
+  }
+  const permissions = toReaderPermissions(["queue"], name);
+  const qualifier = await qualifyIfFiltered(client, permissions);
+  throw new ProglogError("not_found", `${subject} has no queue${qualifier}`);
 }
 
 /** Returns the queues of a log, or of all logs if it is undefined. */

@@ -11,6 +11,10 @@ import type {
   ProglogClient,
   QueueInfo,
 } from "../../../net/client/mod.ts";
+import {
+  qualifyIfFiltered,
+  toReaderPermissions,
+} from "../../shared/filtered_listing.ts";
 import { TERMINAL_PROMPTER } from "../../shared/prompt.ts";
 import { listQueues } from "../../shared/queue_table.ts";
 import { printNotice } from "../../terminal/output.ts";
@@ -197,9 +201,12 @@ export async function findCursorReader(
   }
   if (readers.length === 0 && (kind ?? "group") === "group") return undefined;
   if (readers.length === 0) {
-    const message = `There is no ${kind} ${
-      quoteName(name)
-    } that you are permitted to see`;
+    const topics = filter.topic?.length ? [filter.topic].flat() : [undefined];
+    const permissions = topics.flatMap((topic) =>
+      toReaderPermissions([kind === "queue" ? "queue" : "cursor"], topic)
+    );
+    const qualifier = await qualifyIfFiltered(client, permissions);
+    const message = `There is no ${kind} ${quoteName(name)}${qualifier}`;
     throw new ProglogError("not_found", message);
   }
   const isMissingGroupMeant = use === "creation" ||

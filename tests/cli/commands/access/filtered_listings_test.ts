@@ -67,3 +67,18 @@ Deno.test("a command does not deny the existence of a queue that permissions hid
     await expect("queues failures --topic mail", hidden, user);
     await expect("groups describe mail --kind queue", hidden, user);
   }));
+
+Deno.test("a command does not blame permissions for a missing queue if they hide none", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("topics create mail", /created/);
+    const token = await expect("users create a --grant consume:mail", /add/);
+    for (const env of [{}, { PROGLOG_AUTH_TOKEN: token.trim() }]) {
+      const options = { env, code: 1 };
+      await expect("queues show mail --id a", /has no queue\. /, options);
+      await expect(
+        "groups describe a --kind queue --topic mail",
+        /There is no queue "a"(?! that)/,
+        options,
+      );
+    }
+  }));

@@ -109,7 +109,7 @@ Deno.test("queues explains bad arguments", () =>
       ["show jobs 0 --queue mial", /no queue "mial" .* it has audit, mail/],
       ["show jobs 0 --queue mail", /Cannot find job 0: the next offset/],
       ["show jobs 1.5", /1\.5/],
-      ["failures plain", /Topic "plain" has no queue/],
+      ["failures plain", /Topic "plain" has no queue\. /],
       ["failures nope", /There is no topic "nope"/],
       ["retry jobs", /either job offsets or --all/],
       ["discard jobs 1 --all dead", /either job offsets or --all/],

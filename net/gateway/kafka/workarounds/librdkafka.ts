@@ -1,16 +1,20 @@
 /**
- * Wakes a librdkafka producer that waits for a former group coordinator. The producer
- * keeps a cached coordinator that has left Metadata, and then never sends
- * TxnOffsetCommit (librdkafka issues 5456 and 5511). It repeats the lookup only when one
- * of its connections changes state, after it has waited for at least a second.
+ * Keeps librdkafka running through a change of leader. It lets a static member rejoin
+ * after a session timeout, and wakes a producer that waits for a former group
+ * coordinator. The producer keeps a cached coordinator that has left Metadata, and then
+ * never sends TxnOffsetCommit (librdkafka issues 5456 and 5511). It repeats the lookup
+ * only when one of its connections changes state, after it has waited for at least a
+ * second.
  */
 import { KAFKA_ERROR } from "../../../protocol/kafka/error_codes.ts";
+import { HEARTBEAT } from "../../../protocol/kafka/messages/groups.ts";
+import { OFFSET_COMMIT } from "../../../protocol/kafka/messages/offsets.ts";
 import {
   ADD_OFFSETS_TO_TXN,
   END_TXN,
   TXN_OFFSET_COMMIT,
 } from "../../../protocol/kafka/messages/transactions.ts";
-import type { ResponseOf } from "../../../protocol/kafka/schema.ts";
+import type { RequestOf, ResponseOf } from "../../../protocol/kafka/schema.ts";
 import type { KafkaCall, KafkaConnection, Route } from "../route.ts";
 import type { Workaround, WorkaroundContext } from "./workaround.ts";
 
@@ -25,6 +29,9 @@ const WAKE_DELAYS_MS: readonly number[] = [1_100, 2_000, 4_000, 8_000];
 const ELECTION_DELAY_MS = 4_000;
 const WAKE_REASON =
   "librdkafka may be waiting for a former coordinator, and a reconnection wakes it";
+
+/** A request that librdkafka can send between a session timeout and its next join. */
+type MemberRequest = RequestOf<typeof HEARTBEAT | typeof OFFSET_COMMIT>;
 
 /** Reports whether a client is librdkafka or one of its bindings. */
 export function isLibrdkafka({ softwareName }: KafkaConnection): boolean {
@@ -77,6 +84,16 @@ export class LibrdkafkaWorkaround implements Workaround {
             this.#cancelWake(getId(request));
             return route.handle(call, request);
           },
+        };
+      case HEARTBEAT.key:
+      case OFFSET_COMMIT.key:
+        return {
+          ...route,
+          handle: (call, request) =>
+            route.handle(
+              call,
+              avoidSelfFencing(call, request as MemberRequest),
+            ),
         };
       default:
         return route;
@@ -133,6 +150,23 @@ export class LibrdkafkaWorkaround implements Workaround {
       if (isCandidate) connection.finish(WAKE_REASON);
     }
   }
+}
+
+/**
+ * Returns a request without its instance ID if librdkafka sent it without a member ID.
+ *
+ * librdkafka clears its member ID when its own session timer expires, and then still
+ * sends commits and heartbeats. A new leader has restarted the session, so the instance
+ * ID belongs to the former member ID, and the consumer would get the fatal
+ * FENCED_INSTANCE_ID. Without the instance ID it gets UNKNOWN_MEMBER_ID, and rejoins.
+ */
+function avoidSelfFencing(
+  { connection }: KafkaCall,
+  request: MemberRequest,
+): MemberRequest {
+  return request.memberId === "" && isLibrdkafka(connection)
+    ? { ...request, groupInstanceId: null }
+    : request;
 }
 
 function getId(request: unknown): string {

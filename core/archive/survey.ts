@@ -109,6 +109,8 @@ export class Surveyor {
   readonly #damaged = new Map<string, ProglogError>();
   /** The keys of those that had no receipt then. */
   readonly #damagedUnreceipted = new Set<string>();
+  /** The keys of the objects that every survey reads, until they are intact or gone. */
+  readonly #suspects = new Set<string>();
   /** The sizes of the objects without a receipt that have been read, by key. */
   #verified = new Map<string, number>();
 
@@ -122,11 +124,20 @@ export class Surveyor {
     this.#damaged.set(key, error);
   }
 
+  /**
+   * Records that another reader has found a tail object or a restore point damaged.
+   * Surveys then read it, because no listing shows the damage or its repair.
+   */
+  markSuspect(key: string): void {
+    this.#suspects.add(key);
+  }
+
   /** Runs a survey. Rejects if the store cannot be accessed. */
   async run(options: SurveyOptions): Promise<Survey> {
     const archive = { store: options.store, clusterId: this.#clusterId };
     for (let attempt = 1;; attempt++) {
       const listing = await listBackup(archive);
+      await this.#readSuspects(listing, options);
       const verified = options.readsUnreceipted
         ? await this.#readUnreceipted(listing, options)
         : [];
@@ -154,6 +165,26 @@ export class Surveyor {
         ...this.#assess({ ...listing, points }, checked, options),
         verified,
       };
+    }
+  }
+
+  /** Marks the suspects that are still damaged, and forgets the others. */
+  async #readSuspects(
+    { points, tails }: BackupListing,
+    { store, pause }: SurveyOptions,
+  ): Promise<void> {
+    for (const key of [...this.#suspects]) {
+      await pause();
+      const hasKey = (object: Tail | RestorePoint) => object.key === key;
+      const object = points.find(hasKey) ?? tails.find(hasKey);
+      try {
+        if (object !== undefined) await readObject(store, object);
+        this.#suspects.delete(key);
+        this.#damaged.delete(key);
+      } catch (error) {
+        if (!isObjectError(error)) throw error;
+        if (error.code === "corrupt") this.markDamaged(key, error);
+      }
     }
   }
 

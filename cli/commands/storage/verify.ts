@@ -106,7 +106,7 @@ function formatReport(
       ? `${verdict}; ${formatRestorableRange(report)}`
       : `the archive has ${problemCount} ${
         problemCount === 1 ? "problem" : "problems"
-      }`,
+      }. The leader replaces the objects whose contents it still has, so repeat this command in a minute`,
   ];
 }
 

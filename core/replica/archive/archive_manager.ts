@@ -106,6 +106,9 @@ export class ArchiveManager {
     this.#parts.packs.reportDamage(
       report.problems.map(({ key }) => getObjectName(key)),
     );
+    this.#tasks?.reportDamage(
+      report.problems.flatMap(({ kind, key }) => kind === "damaged" ? key : []),
+    );
     if (denial === undefined) return report;
     const { message } = denial;
     return {

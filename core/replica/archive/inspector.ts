@@ -85,6 +85,8 @@ export class Inspector {
   };
   #belief: Belief | undefined;
   #hasFailed = false;
+  /** Whether damage has been reported since the last survey began. */
+  #hasReport = false;
   #stepCount = 0;
   /** The monotonic time at which the last survey ended, and its duration. */
   #last = { endMs: -Infinity, durationMs: 0 };
@@ -158,8 +160,14 @@ export class Inspector {
       INTERVAL_CHECKS * term.checkIntervalMs,
       INTERVAL_DURATIONS * durationMs,
     );
-    return isOutdated || this.#hasFutureTimes || sweeper.isDue ||
-      idleMs >= Math.min(intervalMs, sweeper.intervalMs);
+    return isOutdated || this.#hasReport || this.#hasFutureTimes ||
+      sweeper.isDue || idleMs >= Math.min(intervalMs, sweeper.intervalMs);
+  }
+
+  /** Has the next inspection, which becomes due, read an object that may be damaged. */
+  reportDamage(key: string): void {
+    this.#surveyor.markSuspect(key);
+    this.#hasReport = true;
   }
 
   /** Runs an inspection, and a sweep if one is due. */
@@ -203,6 +211,7 @@ export class Inspector {
     const { term, manifests: { stored }, sections } = this.#parts;
     const isNewest = stored.manifest.name >= sections.storage.published.name;
     const startMs = term.nowMs;
+    this.#hasReport = false;
     const survey = await this.#surveyor.run({
       store: term.store,
       pause: () => {

@@ -127,6 +127,12 @@ export class LeaderTasks {
     return this.#parts.term.isCurrent;
   }
 
+  /** Has an inspection confirm and repair the damage of some objects. */
+  reportDamage(keys: readonly string[]): void {
+    for (const key of keys) this.#inspector.reportDamage(key);
+    this.#inspectionTask.wake();
+  }
+
   /** Starts a round of the backup early if necessary. It is cheap. */
   pollIfUrgent(): void {
     if (this.#backupTask.isIdle && this.#isUrgent) this.#backupTask.run();

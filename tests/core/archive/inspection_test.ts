@@ -50,6 +50,52 @@ for (const [fault, inject] of Object.entries(FAULTS)) {
   }
 }
 
+/** Damages an object without changing its size, and runs a deep check on the leader. */
+async function corruptAndVerify(cluster: ArchiveWorld, { replica }, key) {
+  const bytes = cluster.bucket.objects.get(key)!.slice();
+  bytes[bytes.length >> 1]! ^= 1;
+  cluster.bucket.objects.set(key, bytes);
+  const { problems } = await cluster.time.settled(
+    replica.verifyArchive(cluster.verifyOptions),
+  );
+  assert.deepEqual(problems.map((problem) => problem.key), [key]);
+}
+
+for (const folder of ["tail", "bases"]) {
+  Deno.test(`the leader replaces the newest object in ${folder}/ if a deep check finds it damaged`, async () => {
+    await using cluster = await ArchiveWorld.create(["a"]);
+    await cluster.produce(60);
+    const node = await cluster.backUp();
+    await cluster.time.run(3_000);
+    await cluster.produce(1);
+    await cluster.backUp();
+    const key = cluster.bucket.keys(`${CLUSTER}/${folder}/`).at(-1)!;
+    await corruptAndVerify(cluster, node, key);
+    await cluster.time.run(1_000);
+    await cluster.untilProblem(node, undefined);
+    cluster.destroy();
+    assert.deepEqual(
+      await cluster.readRestored({ onDamage: assert.fail }),
+      cluster.values,
+    );
+  });
+}
+
+Deno.test("the status omits the times that a deep check has found to be lost", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  await cluster.produce(120);
+  const node = await cluster.backUp();
+  const [key = ""] = cluster.findObjects("value-20-").filter((key) =>
+    key.includes("/tail/")
+  );
+  await corruptAndVerify(cluster, node, key);
+  await cluster.time.run(1_000);
+  assert.equal(
+    node.replica.archiveStatus.restorableFromMs,
+    (await cluster.verify()).restorableFromMs,
+  );
+});
+
 for (const hasReceipts of [true, false]) {
   Deno.test(`a short tail object is found without a deep check, ${hasReceipts ? "with" : "without"} receipts`, async () => {
     await using cluster = await ArchiveWorld.create(["a"]);

@@ -1,5 +1,5 @@
 /** Explains why a survey has no plan for a restore. */
-import { ProglogError } from "../errors.ts";
+import { isProglogError, ProglogError } from "../errors.ts";
 import { describeRanges } from "./catalog.ts";
 import {
   describeTarget,
@@ -39,6 +39,12 @@ export function notRestorableError(
     }`,
     { details: { kind, restorableToMs: previous?.toMs ?? 0 }, cause: damage },
   );
+}
+
+/** Reports whether an error says that the archive lacks a state. */
+export function isUnrestorable(error: unknown): boolean {
+  return isProglogError(error) &&
+    `${error.details.kind}`.startsWith("restore_");
 }
 
 /** Returns the error of the defects that the best plan for a target has, if any. */

@@ -5,6 +5,7 @@
  */
 import { type ArchiveReader, Catalog } from "../archive/catalog.ts";
 import { decodeRestorePoint, decodeTail } from "../archive/objects.ts";
+import { isUnrestorable } from "../archive/restore_errors.ts";
 import { planRestore, type RestorePlan } from "../archive/restore_plan.ts";
 import {
   downloadTails,
@@ -95,6 +96,7 @@ export async function findLastState(
 /**
  * Resolves to the entry of the first restore point before `last` that `isWanted` accepts, or
  * else to that of `last`. It is a binary search, so `isWanted` must accept all later ones.
+ * It skips the points that cannot be read.
  */
 export async function findFirstPoint(
   isWanted: (sections: Sections) => boolean,
@@ -109,12 +111,17 @@ export async function findFirstPoint(
     const middle = (low + high) >>> 1;
     const target = { kind: "entry", index: indexes[middle]! } as const;
     // Only the snapshot matters, and old points may have lost their packs.
-    const { sections } = await readArchivedState({
+    const state = await readArchivedState({
       ...options,
       target,
       allowMissingPacks: true,
+    }).catch((error) => {
+      if (!isUnrestorable(error)) throw error;
     });
-    if (isWanted(sections)) high = middle;
+    if (state === undefined) {
+      indexes.splice(middle, 1);
+      high -= 1;
+    } else if (isWanted(state.sections)) high = middle;
     else low = middle + 1;
   }
   return indexes[low] ?? last.lastIndex;

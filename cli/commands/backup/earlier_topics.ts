@@ -1,4 +1,5 @@
 /** Searches an archive for the earlier topics of a name, one of which a restore may mean. */
+import { isUnrestorable } from "../../../core/archive/restore_errors.ts";
 import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";
@@ -8,7 +9,7 @@ import {
 } from "../../../core/cluster/logs/restore_origin.ts";
 import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import {
@@ -181,9 +182,7 @@ export function findRecentState(
   const target = { kind: "entry", index } as const;
   return findLastState(isWanted, { ...options, target }, pointsMax)
     .catch((error) => {
-      const isUnrestorable = isProglogError(error) &&
-        `${error.details.kind}`.startsWith("restore_");
-      if (!isUnrestorable) throw error;
+      if (!isUnrestorable(error)) throw error;
       return undefined;
     });
 }

@@ -1,6 +1,7 @@
 /** Finds the problems of work queues for `doctor`, `status` and `queues`. */
 import { QUEUE_WAITING_JOBS_MAX } from "../../core/limits.ts";
 import { formatDuration } from "../../core/text/units.ts";
+import { type Age, getAgeMinMs } from "../../core/timing/age.ts";
 import type { QueueInfo } from "../../net/client/mod.ts";
 import { formatCount } from "./queue_table.ts";
 import { formatCommand } from "../text/command_line.ts";
@@ -83,7 +84,7 @@ export function findQueueProblems(info: NamedQueue): QueueFinding[] {
       "holds_retention",
       `${
         info.isPaused ? "is paused" : "has no workers"
-      }, and its open jobs keep records ${heldDuration} beyond the topic's age limit`,
+      }, and its open jobs keep records at least ${heldDuration} beyond the topic's age limit`,
       info.isPaused
         ? `Raise the age limit, or resume the queue with ${suggest("resume")}`
         : `Start a worker, or delete the queue with \`${
@@ -115,17 +116,17 @@ export function findQueueProblems(info: NamedQueue): QueueFinding[] {
   if (isOld && oldest.mayBeDelayed) {
     addFinding(
       "old_job",
-      describeBacklog(info, oldest.ageMs),
+      describeBacklog(info, oldest),
       `Start a worker if any are due: ${suggest("jobs")} lists them`,
     );
   } else if (isOld) {
-    const age = formatDuration(oldest.ageMs);
+    const age = formatOldAge(oldest);
     const showCommand = suggest("show", `${oldest.offset}`);
     addFinding(
       "old_job",
-      `job ${oldest.offset} has been open for ${
-        oldest.isEstimated ? "an estimated" : "at least"
-      } ${age}${describeOldestJob(info)}`,
+      `job ${oldest.offset} has been open for ${age ?? "an unknown time"}${
+        describeOldestJob(info)
+      }`,
       workers === 0
         ? "Start a worker"
         : oldest.attempts > 0
@@ -153,11 +154,20 @@ function formatDeleteCommand(info: NamedQueue): string {
 }
 
 /** Describes old jobs whose due times are unknown. */
-function describeBacklog(info: QueueInfo, ageMs: number): string {
-  const age = formatDuration(ageMs);
-  return `has jobs that may be delayed or overdue: the first was added an estimated ${age} ago${
+function describeBacklog(info: QueueInfo, oldest: Age): string {
+  const age = formatOldAge(oldest);
+  const ageNote = age === undefined ? "" : `: the first was added ${age} ago`;
+  return `has jobs that may be delayed or overdue${ageNote}${
     describeOldestJob(info)
   }`;
+}
+
+/** Formats the lower bound of an age. Returns undefined unless it shows that the job is old. */
+function formatOldAge(age: Age): string | undefined {
+  const ageMinMs = getAgeMinMs(age);
+  return ageMinMs > JOB_AGE_MAX_MS
+    ? `at least ${formatDuration(ageMinMs)}`
+    : undefined;
 }
 
 function describeOldestJob({ oldest, workers }: QueueInfo): string {

@@ -6,6 +6,7 @@ import { toPlainJson } from "../terminal/output.ts";
 import { formatTable } from "../text/table.ts";
 import { formatInteger, formatInterval } from "../text/units.ts";
 import { formatQueueTitle } from "../../core/text/vocabulary.ts";
+import { formatBoundedAge } from "../../core/timing/age.ts";
 import { isOneOfSeveral } from "./partitions.ts";
 import { getPlace, type NamedQueue, nameQueues } from "./queue_names.ts";
 
@@ -138,19 +139,19 @@ function formatLimits({ limits = {} }: QueueInfo): string {
 
 function formatOldestJob({ oldest, open, delayed }: QueueInfo): string {
   if (oldest === undefined) return "-";
-  const { offset, ageMs, attempts, worker } = oldest;
+  const { offset, ageMs, ageMinMs, attempts, worker } = oldest;
   if (open === delayed && attempts === 0) return "none due";
   // The job is delayed. The others wait for their keys, or have not been read yet.
-  if (delayed > 0 && ageMs === 0 && attempts === 0 && !worker) return "-";
+  const hasNoAge = ageMs === 0 && ageMinMs === undefined;
+  if (delayed > 0 && hasNoAge && attempts === 0 && !worker) return "-";
   if (oldest.mayBeDelayed) return "unknown";
   const failures = attempts === 0
     ? ""
     : `, failed ${formatCount(attempts, "time")}`;
   const workerNote = worker === undefined ? "" : `, at ${worker}`;
-  const estimate = oldest.isEstimated ? " (estimated)" : "";
-  return `#${offset}, ${
-    formatDuration(ageMs)
-  } old${estimate}${failures}${workerNote}`;
+  const age = formatBoundedAge(oldest, formatDuration);
+  const ageNote = age === undefined ? "age unknown" : `${age} old`;
+  return `#${offset}, ${ageNote}${failures}${workerNote}`;
 }
 
 /** Formats a count with its noun: "1 job", "3,000 jobs". */
@@ -202,6 +203,7 @@ export function queueToJson({ oldest, ...info }: QueueInfo) {
       offset: oldest.offset,
       attempts: oldest.attempts,
       age_ms: oldest.ageMs,
+      ...oldest.ageMinMs !== undefined && { age_min_ms: oldest.ageMinMs },
       worker: oldest.worker ?? null,
       ...oldest.mayBeDelayed && { may_be_delayed: true },
     },

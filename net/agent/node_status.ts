@@ -10,10 +10,7 @@ import { digestSet } from "../auth/digest.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import { sleep } from "../../core/timing/time.ts";
 import type { NodeStatus } from "../service/admin/agent_process.ts";
-import {
-  estimateAppendTimeMs,
-  type TimedLog,
-} from "../service/append_times.ts";
+import { findAppendTime, type TimedLog } from "../service/append_times.ts";
 import { formatFsync } from "../../core/replica/fsync.ts";
 import { VERSION } from "../version.ts";
 import type { AgentOptions } from "./agent_config.ts";
@@ -128,8 +125,8 @@ export async function readOldestAppendTimeMs(
   let timeout: Promise<"timeout"> | undefined;
   try {
     for (;;) {
-      const result = estimateAppendTimeMs(replica, replica.lowestOffset, nowMs);
-      if (!isCold(result)) return result ?? 0;
+      const result = findAppendTime(replica, replica.lowestOffset, nowMs);
+      if (!isCold(result)) return result?.timeMs ?? 0;
       timeout ??= sleep(scheduler, COLD_READ_WAIT_MAX_MS, finished.signal)
         .then(() => "timeout");
       if (await Promise.race([timeout, result.cold]) === "timeout") return 0;

@@ -76,6 +76,11 @@ export interface CursorInfo {
    */
   readonly lagMs: number;
   /**
+   * A lower bound on the age in milliseconds, which may be 0. It is set only if `lagMs` is
+   * not exact, because the record is archived or its time is in the future.
+   */
+  readonly lagMinMs?: number;
+  /**
    * Estimated milliseconds until retention deletes an unprocessed record, based
    * on the last few minutes. It is undefined if there is no lag or no retention
    * limit.
@@ -136,6 +141,7 @@ export const CURSOR_INFO_FIELDS:
     "lagRecords",
     "lagBytes",
     "lagMs",
+    "lagMinMs",
     "timeToLossMs",
     "lostRecords",
     "fromOffset",
@@ -377,6 +383,7 @@ function toCursorInfo(cursor: Cursor): CursorInfo {
     lagRecords: Number(cursor.lagRecords),
     lagBytes: Number(cursor.lagBytes),
     lagMs: Number(cursor.lagMs),
+    ...cursor.lagMinMs !== undefined && { lagMinMs: Number(cursor.lagMinMs) },
     timeToLossMs: timeToLossMs === undefined ? undefined : Number(timeToLossMs),
     lostRecords: Number(cursor.lostRecords),
   };

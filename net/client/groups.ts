@@ -13,6 +13,7 @@ import {
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
+import { toAge } from "../../core/timing/age.ts";
 import { readOptions } from "../os/options.ts";
 import {
   type GroupInfo as WireGroup,
@@ -73,6 +74,11 @@ export interface GroupLag {
   readonly bytes: number;
   /** Age of the oldest record in milliseconds; 0 if there is none. */
   readonly ageMs: number;
+  /**
+   * A lower bound on the age in milliseconds, which may be 0. It is set only if `ageMs` is
+   * not exact, because the record is archived or its time is in the future.
+   */
+  readonly ageMinMs?: number | undefined;
   /**
    * Estimated milliseconds until retention deletes one of the records; undefined if
    * there is no lag or no retention limit.
@@ -513,7 +519,7 @@ function toLag(lag: WireLag | undefined): GroupLag {
   return {
     records: Number(lag?.records ?? 0),
     bytes: Number(lag?.bytes ?? 0),
-    ageMs: Number(lag?.ageMs ?? 0),
+    ...toAge(lag ?? { ageMs: 0n }),
     timeToLossMs: toOptionalNumber(lag?.timeToLossMs),
     lostRecords: Number(lag?.lostRecords ?? 0),
     ...(lag && lag.withheldRecords > 0 &&

@@ -60,6 +60,7 @@ import {
 } from "./schedules.ts";
 import { olderLeaderError } from "./topics.ts";
 import { QUEUE_NAME_DEFAULT } from "../../core/text/vocabulary.ts";
+import { toAge } from "../../core/timing/age.ts";
 
 /**
  * The limits of a queue across all workers and partitions. An omitted limit keeps its
@@ -777,8 +778,7 @@ function toQueueInfo(queue: Queue): QueueInfo {
     oldest: oldestOffset === undefined ? undefined : {
       offset: Number(oldestOffset),
       attempts: queue.oldestAttempts,
-      ageMs: Number(queue.oldestMs),
-      ...queue.isOldestEstimated && { isEstimated: true },
+      ...toAge({ ageMs: queue.oldestMs, ageMinMs: queue.oldestMinMs }),
       ...queue.mayOldestBeDelayed && { mayBeDelayed: true },
       worker: queue.oldestWorker || undefined,
     },

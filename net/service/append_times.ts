@@ -5,25 +5,26 @@
  */
 import { type Cold, isCold } from "../../core/cold_read.ts";
 import { tryCall } from "../../core/errors.ts";
+import type { StartTime } from "../../core/timing/age.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
 import { readNextRecord, type ServedLog } from "./replica.ts";
 
 /** The part of a log that append times are found with. */
 export type TimedLog = Pick<
   ServedLog,
-  "read" | "estimatePackedTimeMs" | "isInLocalPack"
+  "read" | "estimatePackedTimeMs" | "getPackedTimeMaxMs" | "isInLocalPack"
 >;
 
 /**
  * Returns the append time of the first record at or after an offset, undefined
  * if there is none, or `Cold`. Throws like `ServedLog.read`.
  */
-export function estimateAppendTimeMs(
+export function findAppendTime(
   log: TimedLog,
   from: number,
   nowMs?: number,
-): number | undefined | Cold {
-  return readOrEstimateTimeMs(log, { offset: from, nowMs }, () => {
+): StartTime | undefined | Cold {
+  return readOrEstimateTime(log, { offset: from, nowMs }, () => {
     const batch = readNextRecord(log, from);
     return isCold(batch) ? batch : batch?.appendTimeMs;
   });
@@ -31,20 +32,25 @@ export function estimateAppendTimeMs(
 
 /**
  * Returns the time that `read` finds in the record at an offset. If the record is
- * archived, or its pack is unreadable, it returns an estimate of the append time
- * instead. That can be far off, because records arrive in bursts.
+ * archived, or its pack is unreadable, it returns an estimate of the append time and an
+ * upper bound instead. The estimate can be far off, because records arrive in bursts.
  */
-export function readOrEstimateTimeMs(
+export function readOrEstimateTime(
   log: TimedLog,
   { offset, nowMs }: {
     readonly offset: number;
     readonly nowMs: number | undefined;
   },
   read: () => number | undefined | Cold,
-): number | undefined | Cold {
-  const estimateMs = log.estimatePackedTimeMs(offset, nowMs);
-  if (estimateMs === undefined) return read();
-  return (log.isInLocalPack(offset) ? tryCall(read) : undefined) ?? estimateMs;
+): StartTime | undefined | Cold {
+  const readTime = (): StartTime | undefined | Cold => {
+    const timeMs = read();
+    return timeMs === undefined || isCold(timeMs) ? timeMs : { timeMs };
+  };
+  const timeMs = log.estimatePackedTimeMs(offset, nowMs);
+  if (timeMs === undefined) return readTime();
+  return (log.isInLocalPack(offset) ? tryCall(readTime) : undefined) ??
+    { timeMs, timeMaxMs: log.getPackedTimeMaxMs(offset) };
 }
 
 /**

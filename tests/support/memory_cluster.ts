@@ -297,6 +297,7 @@ export class MemoryNode {
       packedOffset: offset(0),
       compactedOffset: offset(0),
       estimatePackedTimeMs: () => undefined,
+      getPackedTimeMaxMs: () => undefined,
       isInLocalPack: () => false,
       countRecords: (from) => Math.max(end() - from, 0),
       countAborted: () => 0,

@@ -46,6 +46,7 @@ import {
   formatReaderName,
 } from "../../shared/queue_names.ts";
 import { describeCursor } from "../../../core/text/vocabulary.ts";
+import { formatLagAge } from "../../shared/cursor_lag.ts";
 
 /** Creates the `proglog cursors` command. */
 export function cursorsCommand(): AnyCommand {
@@ -268,7 +269,7 @@ function toPositionCells(info: CursorInfo): string[] {
     String(info.nextOffset),
     `${lagRecords}${lostNote}`,
     formatSize(info.lagBytes),
-    lagRecords === 0 ? "-" : formatDuration(info.lagMs),
+    formatLagAge(info),
     timeToLossMs === undefined ? "-" : formatDuration(timeToLossMs),
     `${holder ?? "-"}${waitingNote}`,
   ];

@@ -20,6 +20,7 @@ import { toPartition } from "../../shared/partitions.ts";
 import { formatReaderName } from "../../shared/queue_names.ts";
 import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
 import { parsePartition } from "../../../core/text/vocabulary.ts";
+import { formatLagAge } from "../../shared/cursor_lag.ts";
 
 /**
  * The sort orders of the log table. Pressing the first letter of an order
@@ -362,7 +363,7 @@ function formatCursorRows(
     .map((cursor) => [
       ...toNames(cursor),
       formatInteger(cursor.lagRecords),
-      cursor.lagRecords === 0 ? "-" : formatDuration(cursor.lagMs),
+      formatLagAge(cursor),
       cursor.timeToLossMs === undefined
         ? "-"
         : formatDuration(cursor.timeToLossMs),

@@ -27,6 +27,7 @@ import {
   QUEUE_NAME_DEFAULT,
 } from "../../../core/text/vocabulary.ts";
 import { MINUTE_MS } from "../../../core/timing/time.ts";
+import { formatBoundedAge } from "../../../core/timing/age.ts";
 
 /** The number of topics that a row of the list names. Further ones are counted. */
 const NAMED_TOPICS_MAX = 3;
@@ -331,8 +332,10 @@ function formatLag(
   return `${records}${lost}${withheld}`;
 }
 
-function formatLagAge({ records, ageMs }: GroupLag): string {
-  return records === 0 ? "-" : formatDuration(ageMs);
+function formatLagAge(lag: GroupLag): string {
+  return lag.records === 0
+    ? "-"
+    : formatBoundedAge(lag, formatDuration) ?? "unknown";
 }
 
 function formatEscapedTable(

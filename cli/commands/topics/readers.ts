@@ -23,6 +23,8 @@ import {
   lookUpPartitions,
 } from "../../shared/partitions.ts";
 import { QUEUE_NAME_DEFAULT } from "../../../core/text/vocabulary.ts";
+import { maxAge } from "../../../core/timing/age.ts";
+import { getLagAge } from "../../shared/cursor_lag.ts";
 import { toCursorName } from "../../../net/group_cursor_names.ts";
 
 /** A consumer group, or the cursors or queues of one name in one topic. */
@@ -167,10 +169,9 @@ function describeState(
 function sumLag(cursors: readonly PlacedCursor[]): GroupLag {
   const lossMs = Math.min(...cursors.map((it) => it.timeToLossMs ?? Infinity));
   const lag = { records: 0, bytes: 0, ageMs: 0, lostRecords: 0 };
-  for (const { queue, lagRecords, lagBytes, lagMs, lostRecords } of cursors) {
+  for (const { queue, lagRecords, lagBytes, lostRecords } of cursors) {
     lag.records += queue?.open ?? lagRecords;
     lag.bytes += lagBytes;
-    lag.ageMs = Math.max(lag.ageMs, lagMs);
     lag.lostRecords += lostRecords;
   }
   const withheldRecords = cursors.reduce(
@@ -179,6 +180,7 @@ function sumLag(cursors: readonly PlacedCursor[]): GroupLag {
   );
   return {
     ...lag,
+    ...cursors.map(getLagAge).reduce(maxAge, { ageMs: 0 }),
     timeToLossMs: lossMs === Infinity ? undefined : lossMs,
     ...withheldRecords > 0 && { withheldRecords },
   };

@@ -20,6 +20,14 @@ export async function listCursors(
 
 /** Returns the lag of a cursor in the form that groups report. */
 export function toLag(cursor: Cursor): Lag {
-  const { lagRecords: records, lagBytes: bytes, lagMs: ageMs } = cursor;
-  return { ...cursor, records, bytes, ageMs, withheldRecords: "0" };
+  const { lagRecords: records, lagBytes: bytes, lagMs: ageMs, lagMinMs } =
+    cursor;
+  return {
+    ...cursor,
+    records,
+    bytes,
+    ageMs,
+    ...lagMinMs !== undefined && { ageMinMs: lagMinMs },
+    withheldRecords: "0",
+  };
 }

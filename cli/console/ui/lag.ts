@@ -4,6 +4,7 @@
  * these rules.
  */
 import { HOUR_MS } from "../../../core/timing/time.ts";
+import { maxAge, toAge } from "../../../core/timing/age.ts";
 import { formatCount, formatDuration } from "./format.ts";
 import type { Lag } from "./messages.ts";
 
@@ -21,6 +22,8 @@ export interface LagTotals {
   readonly bytes: number;
   /** The age of the oldest unread record. */
   readonly ageMs: number;
+  /** A lower bound on that age. It is set only if `ageMs` is not exact. */
+  readonly ageMinMs?: number | undefined;
   /** The time until retention deletes a record that is at risk; Infinity if none is. */
   readonly timeToLossMs: number;
   /** The number of records that were deleted before they were read. */
@@ -74,7 +77,7 @@ export function sumLags(lags: readonly (Lag | undefined)[]): LagTotals {
     totals.records += Number(lag.records);
     totals.bytes += Number(lag.bytes);
     totals.lostRecords += Number(lag.lostRecords);
-    totals.ageMs = Math.max(totals.ageMs, ageMs);
+    Object.assign(totals, maxAge(totals, toAge(lag)));
     if (ageMs >= (ageMs + remainingMs) * AT_RISK_LIFETIME_SHARE) {
       totals.timeToLossMs = Math.min(totals.timeToLossMs, remainingMs);
     }

@@ -1,4 +1,5 @@
 /** The table columns that show a lag. Cursors, groups and partitions share them. */
+import { formatBoundedAge, getAgeMinMs } from "../../../core/timing/age.ts";
 import type { ComponentChild } from "preact";
 import { formatBytes, formatCount, formatDuration } from "./format.ts";
 import { describeLoss, type LagTotals } from "./lag.ts";
@@ -31,7 +32,7 @@ export const LAG_SIZE_COLUMN: LagColumn = [
 export const TIME_LAG_COLUMN: LagColumn = [
   "Time lag",
   "number wide",
-  ({ lag }) => renderMeasure(lag, "ageMs", formatDuration) ?? "–",
+  ({ lag }) => renderAge(lag) ?? "–",
 ];
 
 /** The records that are lost or at risk. */
@@ -39,6 +40,15 @@ export const LOSS_COLUMN: LagColumn = ["Data loss", "loss", ({ lag }) => {
   const [className, text] = describeLoss(lag);
   return html`<span class=${className}>${text}</span>`;
 }];
+
+/** Renders the age of a lag, or a bound. Returns undefined if there is no lag. */
+function renderAge(lag: LagTotals): ComponentChild {
+  if ((lag.ageMinMs ?? lag.unknown?.ageMinMs) === undefined) {
+    return renderMeasure(lag, "ageMs", formatDuration);
+  }
+  const bound = { ageMs: lag.ageMs, ageMinMs: getAgeMinMs(lag) };
+  return formatBoundedAge(bound, formatDuration) ?? "unknown";
+}
 
 /** Renders one measure of a lag, or its upper bound. Returns undefined if there is no lag. */
 function renderMeasure(

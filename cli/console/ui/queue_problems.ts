@@ -51,6 +51,10 @@ export function findProblems(queue: Queue): Problem[] {
   const deletedCount = Number(queue.deleted);
   const heldMs = Number(queue.retentionHeldMs);
   const ageMs = Number(queue.oldestMs);
+  const ageMinMs = Number(queue.oldestMinMs ?? ageMs);
+  const age = ageMinMs > JOB_AGE_MAX_MS
+    ? `at least ${formatDuration(ageMinMs)}`
+    : undefined;
   // A rate limit delays jobs by design, but hung jobs may fill a limit on running jobs.
   const isRateLimited = queue.isThrottled && !queue.limits?.runningMax;
   const isStalled = !isPaused && Boolean(queue.stallReason);
@@ -78,12 +82,10 @@ export function findProblems(queue: Queue): Problem[] {
     !isPaused && !isStalled && !isRateLimited && ageMs > JOB_AGE_MAX_MS && {
       kind: "old_job",
       text: queue.mayOldestBeDelayed
-        ? `has jobs that may be delayed or overdue: the first was added an estimated ${
-          formatDuration(ageMs)
-        } ago`
-        : `has a job that has been open for ${
-          queue.isOldestEstimated ? "an estimated" : "at least"
-        } ${formatDuration(ageMs)}`,
+        ? `has jobs that may be delayed or overdue${
+          age ? `: the first was added ${age} ago` : ""
+        }`
+        : `has a job that has been open for ${age ?? "an unknown time"}`,
       remedy: workers === 0
         ? "No worker is connected. Start one."
         : "Inspect the job, or add workers if there is a backlog.",
@@ -93,7 +95,7 @@ export function findProblems(queue: Queue): Problem[] {
       kind: "holds_retention",
       text: `${
         isPaused ? "is paused" : "has no workers"
-      } and holds back retention by ${formatDuration(heldMs)}`,
+      } and holds back retention by at least ${formatDuration(heldMs)}`,
       remedy: isPaused
         ? "Resume the queue, or raise the age limit."
         : "Start a worker, or delete the queue.",

@@ -4,6 +4,7 @@ import {
   parseCursorName,
   QUEUE_NAME_DEFAULT,
 } from "../../../core/text/vocabulary.ts";
+import { formatBoundedAge, toAge } from "../../../core/timing/age.ts";
 import {
   describeEmptyListing,
   type MissingPermissions,
@@ -162,14 +163,16 @@ function renderCountLink(row: QueueRow, tab: Tab, className = "") {
 /** Describes the oldest job that is due, if there is one. */
 export function renderOldestDueJob(queue: Queue) {
   const { oldestOffset, oldestMs, oldestAttempts, oldestWorker } = queue;
-  const hasNoAge = queue.delayed > 0 && Number(oldestMs) === 0 && !oldestWorker;
+  const age = toAge({ ageMs: oldestMs, ageMinMs: queue.oldestMinMs });
+  const hasNoAge = queue.delayed > 0 && age.ageMs === 0 &&
+    age.ageMinMs === undefined && !oldestWorker;
   const isDelayed = oldestAttempts === 0 &&
     (Number(queue.open) === queue.delayed || hasNoAge);
   if (oldestOffset === undefined || isDelayed) return undefined;
   if (queue.mayOldestBeDelayed) return html`<span class="quiet">unknown</span>`;
+  const ageText = formatBoundedAge(age, formatDuration);
   const details = [
-    `${formatDuration(Number(oldestMs))} old`,
-    queue.isOldestEstimated && "estimated",
+    ageText === undefined ? "age unknown" : `${ageText} old`,
     oldestAttempts > 0 && `failed ${pluralize(oldestAttempts, "time")}`,
     oldestWorker !== "" && `at ${oldestWorker}`,
   ].filter(Boolean).join(", ");

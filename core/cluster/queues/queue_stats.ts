@@ -67,12 +67,14 @@ export interface OldestJob {
    * yet.
    */
   readonly ageMs: number;
-  /** Set if `ageMs` is an estimate, because the job's record is archived. It can be far off. */
-  readonly isEstimated?: true;
   /**
-   * Set if this is only the first open job, because the leader has not scanned the queue
-   * and has found no job that is known to be due. `ageMs` is then 0, or an estimate of
-   * the time since the job was appended.
+   * A lower bound on the age in milliseconds, which may be 0. It is set only if `ageMs` is
+   * not exact, because the record is archived or its time is in the future.
+   */
+  readonly ageMinMs?: number | undefined;
+  /**
+   * Set if the job is not known to be due, because the leader has found no job that is.
+   * `ageMs` is then 0, or an estimate of the time since the job was appended.
    */
   readonly mayBeDelayed?: true;
   /** The name of the worker that holds the job; undefined if there is none. */

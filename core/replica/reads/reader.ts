@@ -414,6 +414,11 @@ export class ReplicaReader {
     return extent && estimateAppendTimeMs(extent, recordOffset, nowMs);
   }
 
+  /** Returns an upper bound on the append time of a packed record. */
+  getPackedTimeMaxMs(logId: LogId, recordOffset: number): number | undefined {
+    return this.#manifest.findExtent(logId, recordOffset)?.timeMaxMs;
+  }
+
   /** Reports whether a record is in a pack that every node keeps on its own disk. */
   isInLocalPack(logId: LogId, recordOffset: number): boolean {
     return this.#manifest.findExtent(logId, recordOffset)?.pack.home === LOCAL;

@@ -113,6 +113,11 @@ export class ReplicaLog {
     return this.#reader.estimatePackedTimeMs(this.#id, recordOffset, nowMs);
   }
 
+  /** Returns an upper bound on the append time of a packed record. */
+  getPackedTimeMaxMs(recordOffset: number): number | undefined {
+    return this.#reader.getPackedTimeMaxMs(this.#id, recordOffset);
+  }
+
   /** Reports whether a record is in a local pack. See `ReplicaReader`. */
   isInLocalPack(recordOffset: number): boolean {
     return this.#reader.isInLocalPack(this.#id, recordOffset);

@@ -372,6 +372,7 @@ export function describeCursor(
     lagRecords: lag.records,
     lagBytes: lag.bytes,
     lagMs: lag.ageMs,
+    lagMinMs: lag.ageMinMs,
   };
 }
 

@@ -17,7 +17,8 @@ import {
 import { countStoredJobs } from "../../../core/cluster/queues/store_state.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../../../core/limits.ts";
-import { estimateAppendTimeMs, estimateOffsetAtTime } from "../append_times.ts";
+import { type Age, maxAge, measureAge } from "../../../core/timing/age.ts";
+import { estimateOffsetAtTime, findAppendTime } from "../append_times.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 
@@ -36,10 +37,8 @@ export interface LagCounts {
   readonly lostRecords: number;
 }
 
-/** The part of a cursor's lag that is computed from records. */
-export interface LagTimes {
-  /** The age of the oldest unprocessed record. */
-  readonly ageMs: number;
+/** The part of a cursor's lag that is computed from records. Its age is that of the oldest one. */
+export interface LagTimes extends Age {
   /**
    * The estimated time until retention deletes an unprocessed record. Undefined
    * if no limit will be reached, or if retention is paused.
@@ -69,19 +68,19 @@ export function computeLag(input: LagInput): LagStats | Cold {
   if (counts.records === 0) {
     return { ...counts, ageMs: 0, timeToLossMs: undefined };
   }
-  const first = estimateAppendTimeMs(
+  const first = findAppendTime(
     log,
     Math.max(cursor.offset, log.lowestOffset),
     nowMs,
   );
   if (isCold(first)) return first;
-  const appendTimeMs = first ?? nowMs;
+  const time = first ?? { timeMs: nowMs };
   const timeToLossMs = estimateTimeToLoss(input, {
-    appendTimeMs,
+    appendTimeMs: time.timeMs,
     bytes: counts.bytes,
   });
   if (isCold(timeToLossMs)) return timeToLossMs;
-  return { ...counts, ageMs: Math.max(0, nowMs - appendTimeMs), timeToLossMs };
+  return { ...counts, ...measureAge(time, nowMs), timeToLossMs };
 }
 
 /**
@@ -95,12 +94,12 @@ export function computeListedLag(
   const { queue, log } = input;
   const lag = computeLag(input);
   if (isCold(lag) || queue === undefined) return lag;
-  const overdueMs = countStoredJobs(queue.store) > 0
-    ? consumers.queues.measureOverdueMs(queue, log)
-    : 0;
-  if (isCold(overdueMs)) return overdueMs;
+  const overdue = countStoredJobs(queue.store) > 0
+    ? consumers.queues.measureOverdue(queue, log)
+    : { ageMs: 0 };
+  if (isCold(overdue)) return overdue;
   const records = countOpenJobs(queue, lag.records);
-  return { ...lag, records, ageMs: Math.max(lag.ageMs, overdueMs) };
+  return { ...lag, records, ...maxAge(lag, overdue) };
 }
 
 /** Returns the size of a cursor's lag. It reads no records. */
@@ -164,11 +163,11 @@ function estimateBytesPerMs(
   if (isCold(windowStartOffset)) return windowStartOffset;
   const records = log.stableOffset - windowStartOffset;
   if (records <= 0) return 0;
-  const first = estimateAppendTimeMs(log, windowStartOffset, nowMs);
+  const first = findAppendTime(log, windowStartOffset, nowMs);
   if (isCold(first)) return first;
   // If the log is younger than the window, the rate is measured over its
   // lifetime.
-  const firstAppendMs = first ?? nowMs;
+  const firstAppendMs = first?.timeMs ?? nowMs;
   const isShorterThanWindow = windowStartOffset === log.lowestOffset;
   const windowMs = isShorterThanWindow
     ? Math.min(RATE_WINDOW_MS, nowMs - firstAppendMs)

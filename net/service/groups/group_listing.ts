@@ -23,6 +23,7 @@ import type { RaftGroup } from "../raft_group.ts";
 import { listOverrides } from "../share_groups/share_queue.ts";
 import type { Call } from "../types.ts";
 import type { Assignment } from "../../../core/kafka/consumer_protocol.ts";
+import { maxAge } from "../../../core/timing/age.ts";
 import {
   groupBarrier,
   listGroupLogs,
@@ -387,7 +388,7 @@ function addLag(a: GroupLag, b: GroupLag): GroupLag {
     bytes: a.bytes + b.bytes,
     lostRecords: a.lostRecords + b.lostRecords,
     withheldRecords: (a.withheldRecords ?? 0) + (b.withheldRecords ?? 0),
-    ageMs: Math.max(a.ageMs, b.ageMs),
+    ...maxAge(a, b),
     timeToLossMs: timeToLossMs === Infinity ? undefined : timeToLossMs,
   };
 }

@@ -27,12 +27,13 @@ import { LeaderQueue, type LeaderQueueOptions } from "./leader_queue.ts";
 import type { LetterErrorListener } from "./dead_letters/dead_letter_writer.ts";
 import type { JobMemory } from "./dispatch/job_memory.ts";
 import { findOldestJob } from "./stats/queue_stats.ts";
-import { type Cold, isCold } from "../../../core/cold_read.ts";
+import type { Cold } from "../../../core/cold_read.ts";
 import {
   describeLogQueue,
   describeQueueName,
   type TopicCatalog,
 } from "../../../core/cluster/logs/log_descriptions.ts";
+import type { Age } from "../../../core/timing/age.ts";
 import { isThrottling, QueueThrottle } from "./dispatch/queue_throttle.ts";
 
 /** The time after an election within which live workers reconnect, and how often to check. */
@@ -137,7 +138,7 @@ export class LeaderQueues {
   }
 
   /** Returns how long the oldest job of a queue has been due, or `Cold`. */
-  measureOverdueMs(state: QueueState, log: ServedLog): number | Cold {
+  measureOverdue(state: QueueState, log: ServedLog): Age | Cold {
     const { replica, clock } = this.#options;
     // Only an open queue can find the age of these jobs.
     const { retrying, blocked } = state.store.summary;
@@ -150,7 +151,7 @@ export class LeaderQueues {
       queue,
       nowMs: clock.wallMs(),
     });
-    return isCold(oldest) ? oldest : oldest?.ageMs ?? 0;
+    return oldest ?? { ageMs: 0 };
   }
 
   /** Returns a queue, and opens it if necessary. Throws `not_found`. */

@@ -400,7 +400,7 @@ function describeWithStats(input: QueueStatsInput) {
     oldestOffset: oldest?.offset,
     oldestAttempts: oldest?.attempts,
     oldestMs: oldest?.ageMs,
-    isOldestEstimated: oldest?.isEstimated,
+    oldestMinMs: oldest?.ageMinMs,
     mayOldestBeDelayed: oldest?.mayBeDelayed,
     oldestWorker: oldest?.worker,
   };

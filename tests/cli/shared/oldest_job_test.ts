@@ -15,7 +15,7 @@ const QUEUE = {
   oldest: { offset: 7, attempts: 0, ageMs: HOUR_MS, mayBeDelayed: true },
 };
 const BACKLOG =
-  "has jobs that may be delayed or overdue: the first was added an estimated 60 min ago";
+  "has jobs that may be delayed or overdue: the first was added at least 60 min ago";
 
 Deno.test("findQueueProblems() reports a backlog without naming a job that may be delayed", () => {
   assert.deepEqual(findQueueProblems(QUEUE).map(({ problem }) => problem), [
@@ -40,4 +40,14 @@ Deno.test("findProblems() does not link to a job that may be delayed", () => {
   assert.deepEqual(problems.map(({ text, target }) => [text, target]), [
     [BACKLOG, "open"],
   ]);
+});
+
+Deno.test("formatQueueTable() shows an age only if it is exact or a labeled bound", () => {
+  const format = (ageMinMs) => {
+    const oldest = { offset: 7, attempts: 0, ageMs: HOUR_MS, ageMinMs };
+    return formatQueueTable([{ ...QUEUE, oldest }], 200).join("\n");
+  };
+  assert.match(format(undefined), /#7, 60 min old/);
+  assert.match(format(5_000), /#7, at least 5 s old/);
+  assert.match(format(0), /#7, age unknown/);
 });

@@ -54,6 +54,7 @@ Deno.test("computeLag() reports a risk for a backlog at the size limit of an idl
       stableOffset: 10,
       packedOffset: 10,
       estimatePackedTimeMs: () => 0,
+      getPackedTimeMaxMs: () => 0,
       isInLocalPack: () => false,
       offsetAtTime: () => 10,
     },

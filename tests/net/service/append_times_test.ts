@@ -16,6 +16,8 @@ function createLog(extents: typeof JUMP[], unpackedTimesMs: number[] = []) {
     lowestOffset: 10,
     packedOffset,
     stableOffset: packedOffset + unpackedTimesMs.length,
+    getPackedTimeMaxMs: (offset) =>
+      extents[Math.floor(offset / 100)]?.timeMaxMs,
     isInLocalPack: () => false,
     offsetAtTime: () => assert.fail("the search would read the archive"),
     read: ({ offset }) => ({

@@ -14,7 +14,8 @@ import { type Cold, isCold } from "../../../../core/cold_read.ts";
 import { tryCall } from "../../../../core/errors.ts";
 import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
 import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
-import { readOrEstimateTimeMs } from "../../append_times.ts";
+import { measureAge, type StartTime } from "../../../../core/timing/age.ts";
+import { readOrEstimateTime } from "../../append_times.ts";
 import {
   type GroupReplica,
   readSingleRecord,
@@ -34,10 +35,12 @@ const COMPARED_JOBS_MAX = 10_000;
 const UNSCANNED_JOBS_MAX = 32;
 
 /** The time at which a job first became due. */
-interface DueTime {
-  readonly dueMs: number | undefined;
-  /** Set if `dueMs` lacks the job's delay, if it has one, because its record was not read. */
-  readonly isDelayUnknown?: true;
+interface DueTime extends StartTime {
+  /**
+   * The end of the job's delay, or 0 if it has none. It is undefined if the delay is
+   * unknown, and `timeMs` may then lack it.
+   */
+  readonly notBeforeMs: number | undefined;
 }
 
 /** The inputs of `computeQueueStats`. */
@@ -152,71 +155,85 @@ export function findOldestJob(
     jobs.push({
       offset,
       attempts: state.failed.get(offset)?.attempts ?? attempts,
-      ageMs: Math.max(0, nowMs - dueMs),
+      ...measureAge({ timeMs: dueMs }, nowMs),
       worker: queue?.describe(offset)?.worker,
     });
   }
+  let hasDue = false;
   for (const offset of dueOffsets) {
     const time = readDueTime(input, offset);
     if (isCold(time)) return time;
-    jobs.push(describeJob(input, offset, time));
+    // A job that became ready while the clock was ahead may no longer be due.
+    const job = describeJob(input, offset, time);
+    hasDue ||= !job.mayBeDelayed;
+    jobs.push(job);
   }
-  if (dueOffsets.length === 0 && hasOpen) {
-    const job = findFirstDueJob(input, firstOpen);
+  if (!hasDue && hasOpen) {
+    const isNoneDue = queue?.isScanned && dueOffsets.length === 0;
+    const countMax = isNoneDue ? 1 : UNSCANNED_JOBS_MAX;
+    const job = findFirstDueJob(input, { firstOpen, countMax });
     if (isCold(job)) return job;
     jobs.push(job);
   }
-  return jobs.sort((a, b) => b.ageMs - a.ageMs || a.offset - b.offset)[0];
+  return jobs.sort((a, b) =>
+    b.ageMs - a.ageMs || Number(!b.mayBeDelayed) - Number(!a.mayBeDelayed) ||
+    a.offset - b.offset
+  )[0];
 }
 
 /**
- * Returns the first due job of a queue that has none in memory. If a bounded search
- * finds none, it returns the first open job, with `mayBeDelayed` unless the leader has
- * scanned all jobs.
+ * Returns the first due job among the first `countMax` open ones. If it finds none, it
+ * returns the first open job, with `mayBeDelayed`.
  */
 function findFirstDueJob(
   input: QueueStatsInput,
-  firstOpen: number,
+  { firstOpen, countMax }: {
+    readonly firstOpen: number;
+    readonly countMax: number;
+  },
 ): OldestJob | Cold {
-  const { state, log, queue, nowMs } = input;
-  const isDue = ({ dueMs = Infinity, isDelayUnknown }: DueTime): boolean =>
-    dueMs <= nowMs && !isDelayUnknown;
+  const { state, log } = input;
   const firstTime = readDueTime(input, firstOpen);
   if (isCold(firstTime)) return firstTime;
   const first = describeJob(input, firstOpen, firstTime);
-  if (queue?.isScanned || isDue(firstTime)) return first;
+  if (!first.mayBeDelayed) return first;
   let [offset, time] = [firstOpen, firstTime];
   // A job with an unknown delay ends the search, because it may be the oldest.
-  for (let count = 1; count < UNSCANNED_JOBS_MAX; count++) {
+  for (let count = 1; count < countMax; count++) {
     offset = state.finished.nextOpenOffset(offset + 1);
-    if (time.isDelayUnknown || offset >= log.stableOffset) break;
+    if (time.notBeforeMs === undefined || offset >= log.stableOffset) break;
     // A record that is cold or unreadable must not hold up the statistics.
     const next = tryCall(() => readDueTime(input, offset));
     if (next === undefined || isCold(next)) break;
     time = next;
-    if (isDue(time)) return describeJob(input, offset, time);
+    const job = describeJob(input, offset, time);
+    if (!job.mayBeDelayed) return job;
   }
-  return { ...first, mayBeDelayed: true };
+  return first;
 }
 
 /** Returns the statistics of an open job that is not in the store. */
 function describeJob(
-  { state, log, queue, nowMs }: QueueStatsInput,
+  { state, queue, nowMs }: QueueStatsInput,
   offset: number,
-  { dueMs }: DueTime,
+  time: DueTime,
 ): OldestJob {
   const job = queue?.describe(offset);
-  const isArchived = offset < log.packedOffset &&
-    !log.isInLocalPack(offset) &&
-    !state.store.returned.has(offset);
+  const attempts = state.failed.get(offset)?.attempts ?? 0;
+  const worker = job?.state === "held"
+    ? queue?.absentWorker
+    : job?.worker ?? job?.lease?.worker;
+  const hasStarted = attempts > 0 || worker !== undefined;
+  if (!hasStarted && (time.notBeforeMs ?? 0) > nowMs) {
+    return { offset, attempts, ageMs: 0, mayBeDelayed: true, worker };
+  }
+  const mayBeDelayed = !hasStarted && time.notBeforeMs === undefined;
   return {
     offset,
-    attempts: state.failed.get(offset)?.attempts ?? 0,
-    ageMs: Math.max(0, nowMs - (dueMs ?? nowMs)),
-    ...isArchived && { isEstimated: true },
-    worker: job?.state === "held"
-      ? queue?.absentWorker
-      : job?.worker ?? job?.lease?.worker,
+    attempts,
+    ...measureAge(time, nowMs),
+    ...mayBeDelayed && { mayBeDelayed },
+    worker,
   };
 }
 
@@ -270,7 +287,8 @@ function listOldestStored(
   if (timer === undefined || countWaitingJobs(summary) === 0) return [];
   const ageMs = Math.max(0, nowMs - timer.dueMs);
   const job = { offset: timer.offset, attempts: 0, ageMs, worker: undefined };
-  return ageMs > 0 || isAlone ? [job] : [];
+  if (timer.dueMs <= nowMs) return [job];
+  return isAlone ? [{ ...job, mayBeDelayed: true }] : [];
 }
 
 /** Returns the time at which a job first became due. It never reads the archive. */
@@ -280,32 +298,40 @@ function readDueTime(
 ): DueTime | Cold {
   const { attempts, dueMs = 0 } = state.failed.get(offset) ?? {};
   // A job that was postponed, and has never failed, is like a delayed one.
-  if (attempts === 0 && dueMs > SUPERSEDED_DUE_MS) return { dueMs };
+  if (attempts === 0 && dueMs > SUPERSEDED_DUE_MS) {
+    return { timeMs: dueMs, notBeforeMs: dueMs };
+  }
   // `OldestWaiters` knows when a job that has failed in the store was first due.
   if (state.store.returned.has(offset)) {
     const job = queue?.describe(offset) ??
       new JobStore(replica, state, log).readReturned(offset);
     if (isCold(job)) return job;
-    return { dueMs: Math.max(job.dueMs, job.appendTimeMs) || undefined };
+    const timeMs = Math.max(job.dueMs, job.appendTimeMs) || nowMs;
+    return { timeMs, notBeforeMs: job.dueMs };
   }
   const ignoresDelays = findQueueLimits(replica, state)?.ignoresDelays === 1;
-  let isDelayKnown = ignoresDelays;
-  const timeMs = readOrEstimateTimeMs(log, { offset, nowMs }, () => {
+  let notBeforeMs = ignoresDelays ? 0 : undefined;
+  const time = readOrEstimateTime(log, { offset, nowMs }, () => {
     const batch = readSingleRecord(log, offset);
     if (batch === undefined || isCold(batch)) return batch;
-    if (ignoresDelays) return batch.appendTimeMs;
-    const { headers } = decodeRecord(batch.buffer, batch.recordsStart);
-    isDelayKnown = true;
-    return Math.max(batch.appendTimeMs, parseNotBefore(headers));
+    notBeforeMs ??= parseNotBefore(
+      decodeRecord(batch.buffer, batch.recordsStart).headers,
+    );
+    return Math.max(batch.appendTimeMs, notBeforeMs);
   });
-  if (isCold(timeMs)) return timeMs;
-  if (timeMs === undefined || offset >= log.packedOffset) {
-    return { dueMs: timeMs };
-  }
-  // An estimate lacks the delay that the header of the record sets.
+  if (isCold(time)) return time;
+  // An offset without a record is no job, so it is never due.
+  if (time === undefined) return { timeMs: nowMs, notBeforeMs: Infinity };
+  if (time.timeMaxMs === undefined) return { ...time, notBeforeMs };
+  // An estimate lacks the delay that the header of the record sets. The leader knows it
+  // for a job in memory, and has a lower bound for any other job that it has scanned.
   const scannedDueMs = queue?.estimateDueMs(offset) ?? 0;
+  if (queue?.describe(offset) !== undefined || scannedDueMs > nowMs) {
+    notBeforeMs = scannedDueMs;
+  }
   return {
-    dueMs: Math.max(timeMs, scannedDueMs),
-    ...!isDelayKnown && scannedDueMs === 0 && { isDelayUnknown: true },
+    timeMs: Math.max(time.timeMs, scannedDueMs),
+    timeMaxMs: Math.max(time.timeMaxMs, scannedDueMs),
+    notBeforeMs,
   };
 }

@@ -3,12 +3,13 @@
  */
 import { effectiveLimits } from "../../../../core/cluster/retention/retention.ts";
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
-import { estimateAppendTimeMs } from "../../append_times.ts";
+import { getAgeMinMs, measureAge } from "../../../../core/timing/age.ts";
+import { findAppendTime } from "../../append_times.ts";
 import type { QueueStatsInput } from "./queue_stats.ts";
 
 /**
- * Returns how long the first open job has been kept beyond the age limit, or 0. Throws
- * if that job is unreadable.
+ * Returns how long the first open job has been kept beyond the age limit, or 0. For an
+ * archived job, that is a lower bound. Throws if that job is unreadable.
  */
 export function retentionHeldMs(
   { replica: { logs, retention }, state, log, nowMs }: Omit<
@@ -21,11 +22,12 @@ export function retentionHeldMs(
     ? effectiveLimits(logState, retention).ageMaxMs
     : Infinity;
   if (ageMaxMs === Infinity) return 0;
-  const appendTimeMs = estimateAppendTimeMs(
+  const time = findAppendTime(
     log,
     state.finished.nextOpenOffset(log.lowestOffset),
     nowMs,
   );
-  if (isCold(appendTimeMs)) return appendTimeMs;
-  return Math.max(0, nowMs - (appendTimeMs ?? nowMs) - ageMaxMs);
+  if (time === undefined) return 0;
+  if (isCold(time)) return time;
+  return Math.max(0, getAgeMinMs(measureAge(time, nowMs)) - ageMaxMs);
 }

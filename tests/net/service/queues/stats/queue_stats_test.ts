@@ -5,7 +5,11 @@ import { computeQueueStats } from "../../../../../net/service/queues/stats/queue
 import { DAY_MS, type Fixture, testQueue } from "../queue_fixture.ts";
 
 /** Returns the oldest job as seen by a leader that has not opened the queue. */
-function findOldest({ group, state, log, time }: Fixture, overrides = {}) {
+function findOldest(
+  { group, state, log, time }: Fixture,
+  overrides = {},
+  input = {},
+) {
   return computeQueueStats({
     replica: group,
     state,
@@ -17,6 +21,7 @@ function findOldest({ group, state, log, time }: Fixture, overrides = {}) {
     }),
     queue: undefined,
     nowMs: time.wallMs() + 60_000,
+    ...input,
   }).oldest;
 }
 
@@ -59,6 +64,7 @@ for (const place of ["the archive", "an unreadable local pack"]) {
         packedOffset: 4,
         isInLocalPack: () => isLocal,
         estimatePackedTimeMs: () => f.time.wallMs(),
+        getPackedTimeMaxMs: () => f.time.wallMs(),
         read: () => {
           assert.ok(isLocal);
           throw new ProglogError("corrupt", "Cannot read the pack");
@@ -68,3 +74,54 @@ for (const place of ["the archive", "an unreadable local pack"]) {
     },
   );
 }
+
+testQueue(
+  "computeQueueStats() skips a job that became ready while the clock was ahead",
+  async (f) => {
+    await f.add(1, { delayMs: DAY_MS });
+    await f.add(1);
+    const dueMs = f.time.wallMs() + DAY_MS;
+    const job = { offset: 0, attempts: 0, dueMs, state: "ready" };
+    const queue = {
+      firstReady: job,
+      mover: { oldestWaiters: { find: () => undefined } },
+      pump: {},
+      listRunningJobs: () => [],
+      listDue: () => [job],
+      describe: (offset) => offset === 0 ? job : undefined,
+      estimateDueMs: (offset) => offset === 0 ? dueMs : 0,
+    };
+    assert.equal(findOldest(f, {}, { queue }).offset, 1);
+    const archived = {
+      packedOffset: 2,
+      estimatePackedTimeMs: () => f.time.wallMs(),
+      getPackedTimeMaxMs: () => dueMs,
+    };
+    assert.equal(findOldest(f, archived, { queue }).mayBeDelayed, true);
+  },
+);
+
+testQueue(
+  "computeQueueStats() reports a due job from the future with an unknown age",
+  async (f) => {
+    await f.add(1);
+    const oldest = findOldest(f, {}, { nowMs: f.time.wallMs() - DAY_MS });
+    assert.deepEqual([oldest.mayBeDelayed, oldest.ageMinMs], [undefined, 0]);
+  },
+);
+
+testQueue(
+  "computeQueueStats() bounds the age of an archived job by the end of its extent",
+  async (f) => {
+    await f.add(1);
+    const nowMs = f.time.wallMs();
+    for (const [endMs, expected] of [[-5_000, 5_000], [DAY_MS, 0]]) {
+      const { ageMs, ageMinMs } = findOldest(f, {
+        packedOffset: 1,
+        estimatePackedTimeMs: () => nowMs - 9_000,
+        getPackedTimeMaxMs: () => nowMs + endMs,
+      }, { nowMs });
+      assert.deepEqual([ageMs, ageMinMs], [9_000, expected]);
+    }
+  },
+);

@@ -93,15 +93,15 @@ for (
 }
 
 testQueue(
-  "measureOverdueMs() includes the stored jobs of a queue that the leader has not opened",
+  "measureOverdue() includes the stored jobs of a queue that the leader has not opened",
   async (f) => {
     await parkFailedJobs(f, await f.join("a"), 1);
     await skip(f, 2 * DAY_MS);
     f.lead();
     f.queue.end(undefined);
-    const measure = () => f.queues.measureOverdueMs(f.state, f.log);
+    const measure = () => f.queues.measureOverdue(f.state, f.log);
     assert.equal(
-      Math.round(await f.time.settled(whenWarm(measure)) / DAY_MS),
+      Math.round((await f.time.settled(whenWarm(measure))).ageMs / DAY_MS),
       2,
     );
   },

@@ -73,7 +73,7 @@ export function findQueueProblems(info: NamedQueue): QueueFinding[] {
     addFinding(
       "deleted_jobs",
       `a trim or retention has deleted ${formatCount(deleted, "open job")}`,
-      `Produce them again, and check the limits with \`${
+      `Produce them again, with --replace if they have IDs, or restore a copy of the topic with \`proglog backup restore\`. Check the limits with \`${
         formatCommand("topics describe", [getPlace(info).topic])
       }\``,
     );

@@ -364,7 +364,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} jobs of {{ print `queue ` $labels.queue ` of topic ` $labels.log | reReplaceAll ` workers of topic` `` | reReplaceAll `^queue kafka/` `share group ` | reReplaceAll `/([1-9][0-9]*)$` ` (partition $1)` }} were deleted before they were done"
-          description: "A trim or retention deleted them. Produce them again, and raise the limit with `proglog topics set`."
+          description: "A trim or retention deleted them. Produce them again, with `--replace` if they have IDs, and raise the limit with `proglog topics set`."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
       - alert: ProglogQueueHoldsRetention

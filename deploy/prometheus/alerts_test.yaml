@@ -284,7 +284,7 @@ tests:
             }
             exp_annotations:
               summary: "3 jobs of queue mail of topic jobs were deleted before they were done"
-              description: "A trim or retention deleted them. Produce them again, and raise the limit with `proglog topics set`."
+              description: "A trim or retention deleted them. Produce them again, with `--replace` if they have IDs, and raise the limit with `proglog topics set`."
               runbook: docs/runbook.md#stuck-or-failing-jobs
       - alertname: ProglogQueueHoldsRetention
         eval_time: 65m

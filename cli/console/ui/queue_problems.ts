@@ -112,7 +112,8 @@ export function findProblems(queue: Queue): Problem[] {
       text: `lost ${
         pluralize(deletedCount, "open job")
       } to a trim or retention`,
-      remedy: "Produce them again, and check the retention of the topic.",
+      remedy:
+        "Produce them again, with --replace if they have IDs, or restore a copy of the topic from a backup. Check the retention of the topic.",
       target: "open",
     },
   ];

@@ -116,6 +116,7 @@ export async function countTrimmedJobs(
 ): Promise<NonNullable<Plan["storedJobs"]>> {
   const { replica } = raftGroup;
   let [count, isBound] = [0, false];
+  const countsByLog = new Map<LogId, Map<string, number>>();
   for (const { logId, ...bound } of logs) {
     // No job precedes time 0, which is the bound of a mere erasure.
     if (bound.beforeTimeMs === 0) continue;
@@ -123,6 +124,8 @@ export async function countTrimmedJobs(
       ...bound,
       lowestOffset: replica.logs.startOffset(logId) ?? 0,
     };
+    const counts = new Map<string, number>();
+    countsByLog.set(logId, counts);
     for (const queue of replica.queues.listByLog(logId)) {
       const offsets = await listStoredJobsBelow(raftGroup, call, {
         queue,
@@ -132,9 +135,11 @@ export async function countTrimmedJobs(
         // A store that cannot be read must not prevent a trim, which may be the remedy.
         if (!isProglogError(error) || call.signal.aborted) throw error;
       });
-      count += offsets?.size ?? countStoredJobs(queue.store);
+      const queueCount = offsets?.size ?? countStoredJobs(queue.store);
+      counts.set(queue.name, queueCount);
+      count += queueCount;
       isBound ||= offsets === undefined;
     }
   }
-  return { count, isBound };
+  return { count, isBound, countsByLog };
 }

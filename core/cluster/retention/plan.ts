@@ -26,6 +26,8 @@ export interface Plan {
     readonly count: number;
     /** Whether `count` is only an upper bound. */
     readonly isBound: boolean;
+    /** The parts of `count`, by log ID and queue name. */
+    readonly countsByLog: ReadonlyMap<number, ReadonlyMap<string, number>>;
   };
   /** Upper bound of the unresolved dead letters that the change deletes. */
   readonly letters?: number;

@@ -79,17 +79,22 @@ export function checkTrim(
  */
 export function planTrim(
   { log, cursors, queues = [], countLetters }: LogWithCursors,
-  { change, startOffset, isDeferred = false }: {
+  { change, startOffset, storedJobs, isDeferred = false }: {
     readonly change: string;
     readonly startOffset: number;
+    /** The open jobs that a trim deletes from the stores of queues. */
+    readonly storedJobs?: Plan["storedJobs"];
     /** Whether the records stay until the next check of retention. */
     readonly isDeferred?: boolean;
   },
 ): Plan {
   const { nextOffset } = log;
   const start = Math.min(Math.max(startOffset, log.startOffset), nextOffset);
-  const cursorsBeforeStart = cursors.filter(({ offset }) => offset < start);
-  const movedCursors = start > log.startOffset ? cursorsBeforeStart : [];
+  const storedCounts = storedJobs?.countsByLog.get(log.id);
+  // A queue's position passes its stored jobs, so it can skip jobs without moving.
+  const affectedCursors = cursors.filter(({ name, offset }) =>
+    (start > log.startOffset && offset < start) || storedCounts?.get(name)
+  );
   const records = start - log.startOffset;
   const remarks = records === 0
     ? [`no records are deleted: ${log.name} begins at ${log.startOffset}`]
@@ -101,12 +106,13 @@ export function planTrim(
     finished.countOpenBelow(start) - finished.countOpenBelow(log.startOffset),
   ]));
   const jobs = openCounts.values().reduce((sum, count) => sum + count, 0);
-  const moves = movedCursors.map((cursor) => {
-    const move = describeMove(log, cursor, start);
+  const moves = affectedCursors.map((cursor) => {
+    const move = describeMove(log, cursor, Math.max(start, cursor.offset));
+    const storedCount = storedCounts?.get(cursor.name) ?? 0;
     const openCount = openCounts.get(cursor.name);
     return openCount === undefined
       ? move
-      : toQueueMove(move, { openCount, storedCount: 0 });
+      : toQueueMove(move, { openCount, storedCount });
   });
   return {
     change,
@@ -159,14 +165,20 @@ export function planTopicDeletion(
 /** Returns the plan for advancing the start of each partition of a topic. */
 export function planTopicTrim(
   partitions: readonly LogWithCursors[],
-  { change, startOffsets }: {
+  { change, startOffsets, storedJobs }: {
     readonly change: string;
     readonly startOffsets: readonly number[];
+    /** The open jobs that a trim deletes from the stores of queues. */
+    readonly storedJobs?: Plan["storedJobs"];
   },
 ): Plan {
   const totals = sumPlans(
     partitions.map((partition, index) =>
-      planTrim(partition, { change, startOffset: startOffsets[index]! })
+      planTrim(partition, {
+        change,
+        startOffset: startOffsets[index]!,
+        storedJobs,
+      })
     ),
   );
   const isEmptied = partitions.every(({ log }, index) =>

@@ -101,6 +101,7 @@ async function trimOnLeader(
   const effect = planTrim(withCursors(raftGroup, state), {
     change,
     startOffset,
+    storedJobs,
   });
   const plan = planReport(
     addResultsRemark(

@@ -144,6 +144,7 @@ async function trimTopic(
       ? `delete the records of topic ${name}`
       : `delete the records of topic ${name} before ${time}`,
     startOffsets: offsets,
+    storedJobs,
   });
   const plan = erasure.describe(
     addTransactionRemarks(

@@ -272,12 +272,18 @@ Deno.test("queues show and topics trim claim only what has happened to a job", (
         ),
     );
     await worker.close();
+    // The queue skips a stored job even if its position does not move.
+    assert.match(
+      (await run("topics trim one --before latest --dry-run")).out,
+      /^queue one +one +0 +\d+ +3 +1 +0 /m,
+    );
     await run("produce --topic one --job-id ready 1");
     for (const before of ["latest", "4"]) {
       const { out } = await run(`topics trim one --before ${before} --dry-run`);
       assert.deepEqual(out.match(/^.*open job.*$/gm), [
         "this deletes 2 open jobs (1 waiting on disk), which the workers have not finished",
       ]);
+      assert.match(out, /^queue one +one +0 +\d+ +4 +2 +0 /m);
     }
 
     await run("topics trim one.dead --before latest --yes");

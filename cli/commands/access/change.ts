@@ -95,25 +95,40 @@ export async function runRemoval(
     });
     if (results.every(({ outcome }) => outcome === "unchanged")) return [];
     return [
-      ...results.map((result) => formatOutcome(result, "preview")),
+      ...results.map((result, index) =>
+        isMissing(result, changes[index])
+          ? `not found: ${formatEntry(result.entry)}`
+          : formatOutcome(result, "preview")
+      ),
       ...notes,
       "Make this change?",
     ];
   });
   const result = await send(command, changes);
-  printResult(command, result, { notes: findNotes?.(result) });
   // A mistyped name must not look like a successful revocation.
-  const missing = result.results.find(({ outcome, entry }, index) =>
-    outcome === "unchanged" && changes[index]?.operation === "remove" &&
-    ["grant", "role", "membership", "quota"].includes(entry.kind)
+  const missing = result.results.filter((outcome, index) =>
+    !result.duplicate && isMissing(outcome, changes[index])
   );
-  if (missing !== undefined && !result.duplicate) {
+  printResult(command, result, { notes: findNotes?.(result), missing });
+  if (missing[0] !== undefined) {
+    const entries = missing.map(({ entry }) => `"${formatEntry(entry)}"`);
     throw new ProglogError(
       "not_found",
-      `Cannot remove the ${missing.entry.kind}: the cluster's state does not contain it`,
+      `Cannot remove the ${
+        missing[0].entry.kind
+      }: the cluster's state does not contain ${entries.join(", ")}`,
     );
   }
   if (result.unconfirmed.length > 0) throw new ExitError(EXIT.needsAttention);
+}
+
+/** Reports whether a change was meant to remove an entry that does not exist. */
+function isMissing(
+  { outcome, entry }: AccessOutcome<SettingInfo>,
+  change: AccessChange<SettingInfo> | undefined,
+): boolean {
+  return outcome === "unchanged" && change?.operation === "remove" &&
+    ["grant", "role", "membership", "quota"].includes(entry.kind);
 }
 
 function send(
@@ -131,15 +146,19 @@ function send(
 export function printResult(
   command: CommandWith<Omit<OptionsOf<typeof defineChange>, "force">>,
   result: AccessChangeResult<SettingInfo>,
-  { token, notes: ownNotes = [] }: {
+  { token, notes: ownNotes = [], missing = [] }: {
     readonly token?: string | undefined;
     readonly notes?: readonly string[] | undefined;
+    /** The outcomes of entries that do not exist. Only the JSON lists them. */
+    readonly missing?: readonly AccessOutcome<SettingInfo>[];
   },
 ): void {
   const { json, dryRun } = command.opts();
   const notes = [...result.notes, ...ownNotes];
   const hasToken = token !== undefined && !dryRun;
-  const lines = result.results.map((one) =>
+  const lines = result.results.filter((one) => !missing.includes(one)).map((
+    one,
+  ) =>
     result.duplicate
       ? `applied: ${formatEntry(one.entry)}`
       : formatOutcome(one, dryRun ? "preview" : "done")

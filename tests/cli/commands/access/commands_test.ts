@@ -114,10 +114,13 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     await expect("access explain shop produce:default", /is denied/, {
       code: 3,
     });
-    await expect(
-      "access revoke shop produce:default",
-      /does not contain/,
-      FAILS,
+    assert.doesNotMatch(
+      await expect(
+        "access revoke shop produce:default",
+        /does not contain "allow shop produce:default"/,
+        FAILS,
+      ),
+      /unchanged/,
     );
     await expect(
       "access revoke shop produce:default --denial",

@@ -224,7 +224,7 @@ function checkNode(
   }
   if (node.closesHandshake && node.state === "alive") {
     return [createWarning(
-      `is unreachable at ${node.address}: it closes the connection during the TLS handshake`,
+      `is unreachable at ${node.address}: it closes the connection during the TLS handshake, so its clock or its CA file may be wrong`,
       "Give it the same CA file as the other nodes, check its clock, and read its log",
     )];
   }

@@ -68,7 +68,7 @@ Deno.test("findProblems() names the CA file of a node that rejects this client",
     closesHandshake: true,
   }];
   const findings = findProblems({ nodes, leader: "n2" } as never, 0);
-  assert.match(findings.at(-1).problem, /during the TLS handshake/);
+  assert.match(findings.at(-1).problem, /TLS handshake.* clock/);
   assert.match(findings.at(-1).remedy, /^Give it the same CA file.* its clock/);
 });
 

@@ -356,7 +356,7 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
     "List the schedules with `proglog queues schedule TOPIC`, and the topics with `proglog topics`",
   "repair recover locked": "Stop the agent of this directory first",
   "backup enable conflict":
-    "To move to another archive, copy the topics to a new cluster with `proglog copy`",
+    'To move to another archive, see "Move an archive" in docs/reference/disaster_recovery.md',
   "topics not_found": "List the topics with `proglog topics`",
   "transact fenced":
     "Check who holds it with `proglog groups` or `proglog queues jobs`",

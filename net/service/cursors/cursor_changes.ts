@@ -65,6 +65,7 @@ import {
   resolvePosition,
   searchPosition,
 } from "./open_cursor.ts";
+import { requireRestoredOrRestorer } from "../logs/restore_gate.ts";
 import { previewFeature, withFeature } from "../requests/level_raise.ts";
 import { CURSORS, QUEUES } from "../../../core/cluster/section_tags.ts";
 import {
@@ -93,6 +94,7 @@ export async function putCursor(
   const position = search === undefined ? request : await search;
   const openedLog = openLog(raftGroup, request.log, call);
   const ref = cursorRef(openedLog, request.name);
+  requireRestoredOrRestorer(raftGroup, call, ref.logId);
   const offset = resolvePosition(openedLog, position);
   if (isCold(offset)) return offset;
   const { holdBytesMax } = request;

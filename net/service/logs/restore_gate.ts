@@ -3,14 +3,17 @@
  * completed. An append would shift the offsets of the remaining records, and a reader
  * without its restored position would start from the beginning.
  *
- * The restore itself appends with an expected offset, reads single logs without a cursor, and
- * imports positions and queues, none of which passes this gate.
+ * The restore itself appends with an expected offset and reads single logs without a cursor,
+ * neither of which passes this gate. It creates readers and schedules as the topic's creator.
  */
 import { describeLog } from "../../../core/cluster/logs/log_descriptions.ts";
 import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { GroupReplica } from "../replica.ts";
+import type { Call } from "../types.ts";
+import { isPermitted } from "./log_access.ts";
 
 /** Returns an error that clients retry if a log is being restored, or else undefined. */
 export function checkNotRestoring(
@@ -34,4 +37,20 @@ export function requireRestored(
 ): void {
   const error = checkNotRestoring(replica, logId);
   if (error !== undefined) throw error;
+}
+
+/**
+ * Throws like `requireRestored`, unless the caller has created the log or administers it. An
+ * application that created a reader first would own it, and the restore would overwrite its schedules.
+ */
+export function requireRestoredOrRestorer(
+  { replica, guard }: Pick<RaftGroup, "replica" | "guard">,
+  { peer }: Pick<Call, "peer">,
+  logId: LogId,
+): void {
+  const error = checkNotRestoring(replica, logId);
+  if (error === undefined) return;
+  if (replica.logs.settings(logId)!.createdBy === peer.subject) return;
+  const log = replica.logs.name(logId)!;
+  if (!isPermitted(guard, peer, { log, actions: ["admin"] })) throw error;
 }

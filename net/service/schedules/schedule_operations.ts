@@ -46,6 +46,7 @@ import {
   toJobs,
   writeEntries,
 } from "./run_schedule.ts";
+import { requireRestoredOrRestorer } from "../logs/restore_gate.ts";
 import { readAuthor, toAuthorEntry, toAuthorKey } from "./schedule_authors.ts";
 import {
   CATALOG_ID,
@@ -134,6 +135,7 @@ async function putSchedule(
   await checkDialect(raftGroup, call, request);
   const definition = parseRequest(request, clock.wallMs());
   const ownerId = findOwner(raftGroup, request.topic);
+  requireRestoredOrRestorer(raftGroup, call, ownerId);
   const ref = { ownerId, id: request.id };
   if (definition !== undefined) {
     // A record that the topic refuses is an error now, not at the first occurrence.

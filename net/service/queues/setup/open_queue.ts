@@ -30,6 +30,7 @@ import {
   authorizeNewQueue,
 } from "../../cursors/cursor_access.ts";
 import { checkNotGroupCursor } from "../../kafka/consumer_groups/native_access.ts";
+import { requireRestoredOrRestorer } from "../../logs/restore_gate.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import { beginQueue } from "../../revived_letters.ts";
 import { finishReplacements } from "../outcomes/replacements.ts";
@@ -104,6 +105,7 @@ export async function openQueue(
     throw new ProglogError("invalid_argument", message);
   }
   const ref = cursorRef(openedLog, options.queue);
+  requireRestoredOrRestorer(raftGroup, call, ref.logId);
   const search = replica.queues.get(ref) === undefined
     ? searchPosition(raftGroup, call, { ...options, log: openedLog.name })
     : undefined;

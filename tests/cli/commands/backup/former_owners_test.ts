@@ -35,3 +35,39 @@ Deno.test("restore --topic prints the grants that former owners need", () =>
     await expect("consume --topic mail --group billing -n 1", /^y/, { env });
     await expect("queues pause --topic mail", /paused/, { env });
   }));
+
+Deno.test("an application cannot create a reader or a schedule while its topic is being restored", () =>
+  withSecureCluster(async ({ expect, run }) => {
+    const env = {
+      PROGLOG_AUTH_TOKEN: (await expect(
+        "users create shop --grant produce,consume:mail",
+        /added/,
+      )).trim(),
+    };
+    await expect("topics create mail", /created/);
+    await expect("queues set mail", /set/);
+    await expect("produce --topic mail --job-id a x", /added/);
+    await expect("backup take $D/f", /record/);
+    await expect("topics delete mail --yes", /deleted/);
+    // The restore fails at the queue's cursor.
+    await expect("consume --topic default --cursor blocker", /^/);
+    await expect("access quotas set root cursors=1", /cursors/);
+    const restore = "backup restore $D/f --topic mail";
+    await expect(`${restore} --timeout 3s`, /did not complete/, { code: 1 });
+    await expect("access quotas set root cursors=10", /cursors/);
+
+    for (
+      const line of [
+        "queues set mail",
+        "consume --topic mail --cursor audit",
+        "queues schedule mail daily x --every 1d",
+      ]
+    ) {
+      const { code } = await run(`${line} --timeout 1s`, { env });
+      assert.notEqual(code, 0, line);
+    }
+    await expect(restore, /restored/);
+    const { code } = await run("queues pause mail", { env });
+    assert.notEqual(code, 0);
+    await expect("queues schedule mail daily x --every 1d", /daily/, { env });
+  }));

@@ -108,7 +108,7 @@ export interface JobInfo {
    * count toward the queue's limit.
    */
   readonly earlierAttempts?: number;
-  /** Whether its dead letter is that of another job than the one at `offset`. */
+  /** Whether its dead letter cannot be matched to the job at `offset`. */
   readonly isForeign?: boolean;
   /** Whether it is dead and a newer job has taken its ID, so that it cannot be retried. */
   readonly isReplaced?: boolean;

@@ -380,7 +380,7 @@ function describeRetry(
     foreign > 0 &&
     `${
       formatCount(foreign, "dead job")
-    } of an earlier or another topic: appended to this topic, at a new offset`,
+    }, possibly of an earlier or another topic: appended to this topic, at a new offset`,
     dead > foreign &&
     `${formatCount(dead - foreign, "dead job")}: ${dueText}, with new attempts${
       isCorrected ? " and the new value" : ""

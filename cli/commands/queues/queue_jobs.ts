@@ -58,7 +58,8 @@ export function formatJobTable(
     "--letter": job.isForeign ? `${job.letter ?? ""}` : "",
     VALUE: elideEnd(formatPreview(job), VALUE_WIDTH_MAX),
     RESULT: formatValueCell(job.result),
-    REASON: (job.isForeign ? "(of an earlier or another topic) " : "") +
+    REASON:
+      (job.isForeign ? "(possibly of an earlier or another topic) " : "") +
       (job.isReplaced ? "(replaced) " : "") +
       escapeInvisible(job.reason ?? ""),
   }));
@@ -144,7 +145,7 @@ function describeState(
   }
   // A trim or retention deletes a letter whether or not anybody has resolved it.
   return state === "resolved" && letter === undefined
-    ? "resolved: it was dead, and its copy no longer exists"
+    ? "resolved: it was dead, and its copy cannot be found"
     : STATE_DESCRIPTIONS[state];
 }
 
@@ -199,7 +200,7 @@ export function formatJobDetails(
   const { result, finishedMs } = job;
   const formatTime = (ms: number) => formatTimeAndDistance(ms, nowMs);
   const place = job.isForeign
-    ? "an earlier or another topic"
+    ? "an unidentified topic, possibly an earlier or another one"
     : describeNamedQueue(info);
   const stackLines = job.stack?.split(/\r?\n/) ?? [];
   const rows: [string, string | false | undefined][] = [

@@ -219,7 +219,7 @@ export function describeJob(
     job.log !== "" && `in ${describePartition(locate(job.log))}`,
     attempts > 0 && `failed ${pluralize(attempts, "time")}`,
     earlierAttempts > 0 && `${earlierAttempts} before it was retried`,
-    job.isForeign === true && "of an earlier or another topic",
+    job.isForeign === true && "possibly of an earlier or another topic",
     job.isReplaced === true && "replaced by a newer job",
     worker !== "" && `at ${worker}`,
   ].filter(Boolean).join(", ");

@@ -144,13 +144,13 @@ async function findDeath(
     return isOpen ? "reopened" : undefined;
   }
   if (queue.store.returned.has(offset)) return undefined;
-  if (death && isLetterOf(death, letter)) return death;
+  if (death && isLetterOf(raftGroup.replica, death, letter)) return death;
   const scanned = await readWhenWarm(
     { signal },
     () => readRecord(store, offset),
   );
   if (death !== undefined) {
-    // The dead-letter log may be a restored copy, or that of a deleted topic.
+    // The dead-letter log may be a copy of unknown origin, or that of a deleted topic.
     const isCopy = scanned && isSameJob(job, scanned.record, death);
     return death.letter === letter.letterOffset && isCopy ? death : undefined;
   }

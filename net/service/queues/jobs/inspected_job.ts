@@ -38,7 +38,7 @@ export interface InspectedJob {
   readonly stack?: string | undefined;
   readonly finishedMs?: number;
   readonly isCanceled?: boolean;
-  /** Whether its dead letter is that of another job than the one at its offset. */
+  /** Whether its dead letter cannot be matched to the job at its offset. */
   readonly isForeign?: boolean;
   /** Whether it is dead and a newer job has taken its ID. */
   readonly isReplaced?: boolean;

@@ -333,7 +333,7 @@ export class JobChange {
     const death = await readDeath(this.#raftGroup, job, signal);
     return death?.letter === undefined || queue.deadOffsets.has(offset)
       ? undefined
-      : "its record in the topic of dead jobs was discarded or deleted, or has stayed under the former name of its topic";
+      : "its record in the topic of dead jobs was discarded or deleted, has stayed under the former name of its topic, or cannot be matched to the job";
   }
 
   /** Changes the dead jobs of a share group, and removes their offsets from `missing`. */

@@ -506,14 +506,18 @@ export class JobInspector {
     return isForeign ? { ...job, isForeign } : job;
   }
 
-  /** Reports whether a letter is that of another job than the one at its offset, as after the topic was recreated. */
+  /**
+   * Reports whether a letter cannot be matched to the job at its offset, as after the topic
+   * was recreated. Without the job's record, that includes a copy of unknown origin.
+   */
   async isForeignLetter(
     deadLetterLog: DeadLetterLog,
     letter: StoredDeadLetter,
   ): Promise<boolean> {
     if (this.#predatesLog(letter)) return true;
     const death = await this.#readDeath(letter.offset);
-    if (death && isLetterOf(death, letter)) return false;
+    const { replica } = this.#raftGroup;
+    if (death && isLetterOf(replica, death, letter)) return false;
     const scanned = await this.read(letter.offset);
     if (scanned === undefined) {
       return death !== undefined && death.letterLogId !== letter.letterLogId;

@@ -26,6 +26,10 @@ import {
   type ValueOf,
   varint,
 } from "../../../../core/bytes/layout.ts";
+import {
+  ORIGIN_LABEL,
+  parseOrigin,
+} from "../../../../core/cluster/logs/restore_origin.ts";
 import { BYTES } from "../../../../core/cluster/atomic_writes/commands.ts";
 import {
   findDeadLetterLog,
@@ -323,13 +327,21 @@ export async function readDeath(
   return Object.assign(decodeDeath(entry), { ageMs });
 }
 
-/** Reports whether a letter is the one that was written for a death. */
+/** Reports whether a letter is the one that was written for a death, or its restored copy. */
 export function isLetterOf(
+  replica: Pick<GroupReplica, "logs">,
   death: StoredDeath,
   letter: { readonly letterLogId: LogId; readonly letterOffset: number },
 ): boolean {
-  return death.letterLogId === letter.letterLogId &&
-    death.letter === letter.letterOffset;
+  const { letterLogId, letterOffset } = letter;
+  if (death.letter !== letterOffset) return false;
+  if (death.letterLogId === letterLogId) return true;
+  // A restored log has a new ID, and the offsets of the logs that it continues.
+  const label = replica.logs.settings(letterLogId)?.labels.get(ORIGIN_LABEL);
+  return (parseOrigin(label)?.ancestors ?? []).some((ancestor) =>
+    ancestor.firstLogId === death.letterLogId &&
+    letterOffset < ancestor.endOffset
+  );
 }
 
 /** Decodes a death entry. Throws `corrupt` if it is malformed. */

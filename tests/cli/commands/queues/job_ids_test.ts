@@ -289,7 +289,7 @@ Deno.test("queues show and topics trim claim only what has happened to a job", (
     await run("topics trim one.dead --before latest --yes");
     assert.match(
       (await run("queues show one --id trimmed")).out,
-      /^state +resolved: it was dead, and its copy no longer exists$/m,
+      /^state +resolved: it was dead, and its copy cannot be found$/m,
     );
     for (const option of ["--erase-result-of corrected", "--before 0"]) {
       const { code, out, err } = await run(`topics trim one ${option} --yes`);

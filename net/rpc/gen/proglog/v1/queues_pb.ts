@@ -1349,7 +1349,7 @@ export type JobInfo = Message<"proglog.v1.JobInfo"> & {
   earlierAttempts: number;
 
   /**
-   * Whether its dead letter is that of another job than the one at `offset`, as after the
+   * Whether its dead letter cannot be matched to the job at `offset`, as after the
    * topic was deleted and created again. A retry appends such a job to the log.
    *
    * @generated from field: bool is_foreign = 19;

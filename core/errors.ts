@@ -116,6 +116,11 @@ export function outcomeOf(error: ProglogError): Outcome {
 /** The start of the message of an {@link unknownOutcomeError}. */
 const UNKNOWN_OUTCOME_PREFIX = "Outcome unknown: ";
 
+/** Returns a message without the statement that the outcome is unknown. */
+export function omitUnknownOutcome(message: string): string {
+  return message.replaceAll(UNKNOWN_OUTCOME_PREFIX, "");
+}
+
 /**
  * Returns `error`, or a copy of it, with the given outcome. With "not_done", the code
  * and the message of the copy no longer state that the outcome is unknown.
@@ -128,7 +133,7 @@ export function withOutcome(
   let { code, message } = error;
   if (outcome === "not_done") {
     if (code === "outcome_unknown") code = "unavailable";
-    message = message.replaceAll(UNKNOWN_OUTCOME_PREFIX, "");
+    message = omitUnknownOutcome(message);
   }
   const { details } = error;
   return new ProglogError(code, message, { details, outcome, cause: error });

@@ -15,6 +15,7 @@ import type { ErrorKind } from "./error_kinds.ts";
 import {
   type ErrorCode,
   isProglogError,
+  omitUnknownOutcome,
   outcomeOf,
   ProglogError,
   unknownOutcomeError,
@@ -113,11 +114,13 @@ export function isSafeToRepeat(
 }
 
 /**
- * Returns the error for a request whose connection failed after it was sent to
- * the leader.
+ * Returns the error for a failed request that the leader may have applied. `cause` may be
+ * the leader's own response, so the message does not claim that a connection was lost.
  */
-export function leaderConnectionLostError(cause: ProglogError): ProglogError {
-  const reason = `lost the connection to the leader: ${cause.message}`;
+export function leaderRequestError(cause: ProglogError): ProglogError {
+  const reason = `the request to the leader failed: ${
+    omitUnknownOutcome(cause.message)
+  }`;
   return unknownOutcomeError(reason, { details: cause.details, cause });
 }
 

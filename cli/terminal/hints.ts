@@ -300,6 +300,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   output: "Free some disk space, or write to another destination",
   own_certificate: `${RENEWAL_REMEDY}. Or select others with the --tls flags`,
   recover: "Specify only directories that belong to the same cluster",
+  restore_concurrent:
+    "Wait for that run to end, and check the result with `proglog topics`",
   restore_disturbed: "",
   restore_topic: "If `proglog backup restore` was interrupted, run it again",
   restored_log:

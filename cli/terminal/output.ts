@@ -152,10 +152,13 @@ export function describeFailure(error: unknown, commandName = ""): Failure {
 
 /** Returns the message of an error as the CLI prints it. */
 function formatMessage({ message, details }: ProglogError): string {
-  // Nodes report the leader's `unavailable` as a lost connection. The details of a
-  // failed transfer show that the leader has responded.
+  // Nodes add a prefix to the leader's `unavailable`, which up to 0.8.0 claims a lost
+  // connection. The details of a failed transfer show that the leader has responded.
   if ("transfer_target" in details) {
-    return message.replace(/^.*lost the connection to the leader: /, "");
+    return message.replace(
+      /^.*(lost the connection to the leader|the request to the leader failed): /,
+      "",
+    );
   }
   // Agents use the name of the action as the verb, and programs may compare their message.
   return message.replace(

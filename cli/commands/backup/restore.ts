@@ -621,7 +621,8 @@ async function withProgress<T>(
     return await work((count) => progress.add(count));
   } catch (error) {
     const canResume = !isProglogError(error) ||
-      error.details.kind !== "restore_disturbed";
+      (error.details.kind !== "restore_disturbed" &&
+        error.details.kind !== "restore_concurrent");
     if (canResume) {
       printNotice(
         "this run did not complete the restore: run the same command again to resume it",

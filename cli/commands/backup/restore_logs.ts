@@ -35,6 +35,7 @@ import type { LogId } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import { skipRecords } from "../../../core/log/record/record_walk.ts";
+import { isOutage } from "../../../core/outcomes.ts";
 import { parsePartition } from "../../../core/text/vocabulary.ts";
 import type {
   ConsumeBatch,
@@ -298,9 +299,48 @@ export async function restoreLogs(
 ): Promise<string[]> {
   const filled = await findFilledLogs(options, options.selections);
   const selections = options.selections.filter(({ name }) => !filled.has(name));
-  const endOffsets = await fillLogs({ ...options, selections });
+  const endOffsets = await fillLogs({ ...options, selections }).catch(
+    async (error) => {
+      throw await findConcurrentRestore({ ...options, selections }, error) ??
+        error;
+    },
+  );
   await markFilled({ ...options, selections }, endOffsets);
   return await completeLogs(options, endOffsets);
+}
+
+/** Returns the error to report if another restore of the same logs has caused a failure. */
+async function findConcurrentRestore(
+  { client, selections }: RestoreLogsOptions,
+  cause: unknown,
+): Promise<ProglogError | undefined> {
+  if (!isProglogError(cause)) return undefined;
+  const toError = (log: string, activity: string): ProglogError =>
+    new ProglogError(
+      "conflict",
+      `Cannot continue the restore of topic "${
+        parsePartition(log).topic
+      }": another restore ${activity}`,
+      { details: { kind: "restore_concurrent" }, cause },
+    );
+  // The requests of one run are sequential, so its own imports interrupt none of them.
+  if (cause.details.kind === "queue_imported") {
+    return toError(`${cause.details.log}`, "is writing it");
+  }
+  if (isOutage(cause)) return undefined;
+  for (const { name } of selections) {
+    // A failure of this check must not hide the cause.
+    const info = await findLog({ client, log: name }).catch((error) => {
+      if (!isProglogError(error)) throw error;
+    });
+    // Only the last step of a restore replaces the position with the origin.
+    if (
+      info && ORIGIN_LABEL in info.labels && readPositions(info).length === 0
+    ) {
+      return toError(name, "has written it");
+    }
+  }
+  return undefined;
 }
 
 /** Creates and fills the chosen logs. Resolves to the end offset of each log that has records. */

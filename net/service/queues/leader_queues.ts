@@ -14,7 +14,11 @@ import {
 } from "../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import {
+  type ErrorDetails,
+  isProglogError,
+  ProglogError,
+} from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { NodeBudget } from "../../../core/node_budget.ts";
 import { capitalize } from "../../../core/text/vocabulary.ts";
@@ -271,13 +275,13 @@ export class LeaderQueues {
 
   /**
    * Ends a queue so that its next use reloads its state. Its workers reconnect
-   * and keep their jobs.
+   * and keep their jobs. Requests in progress fail with an error that has `details`.
    */
-  restart(ref: CursorRef): void {
+  restart(ref: CursorRef, details: ErrorDetails = {}): void {
     const message = `${
       capitalize(describeLogQueue(this.#options.replica, ref))
     } has changed: connect again`;
-    this.get(ref)?.end(new ProglogError("unavailable", message));
+    this.get(ref)?.end(new ProglogError("unavailable", message, { details }));
   }
 
   /** Must be called after a cursor was reset or deleted. */

@@ -226,7 +226,10 @@ async function putQueue(
   }
   await queue.import(outcomes, request);
   await importStoredJobs(raftGroup, queue.storeWriter, stored);
-  raftGroup.consumers.queues.restart(queue.state);
+  raftGroup.consumers.queues.restart(queue.state, {
+    kind: "queue_imported",
+    log: log.name,
+  });
   return { storedCount: stored.length };
 }
 

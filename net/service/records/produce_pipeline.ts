@@ -13,10 +13,7 @@ import {
   withOutcome,
 } from "../../../core/errors.ts";
 import { REQUEST_OVERHEAD_BYTES } from "../../../core/limits.ts";
-import {
-  leaderConnectionLostError,
-  toCallerError,
-} from "../../../core/outcomes.ts";
+import { leaderRequestError, toCallerError } from "../../../core/outcomes.ts";
 import { releaseBytes } from "../../../core/bytes/releasable_bytes.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import type { Forwarder, LeaderTask } from "../requests/forward.ts";
@@ -409,7 +406,7 @@ function finalError(
   if (mayBeApplied || outcome === "unknown") {
     const cause = rejection ?? error;
     if (cause.outcome === "unknown") return cause;
-    return toCallerError(leaderConnectionLostError(cause), isRepeatable);
+    return toCallerError(leaderRequestError(cause), isRepeatable);
   }
   return rejection ?? withOutcome(error, "not_done");
 }

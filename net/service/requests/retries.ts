@@ -5,7 +5,7 @@ import { outcomeOf, ProglogError, withOutcome } from "../../../core/errors.ts";
 import {
   isRetriable,
   isSafeToRepeat,
-  leaderConnectionLostError,
+  leaderRequestError,
   type Repeatable,
   toCallerError,
 } from "../../../core/outcomes.ts";
@@ -79,7 +79,7 @@ export class RetryState {
       throw this.#mayBeApplied ? withOutcome(error, "unknown") : error;
     }
     if (!isSafeToRepeat(error, isRepeatable)) {
-      throw toCallerError(leaderConnectionLostError(error), isRepeatable);
+      throw toCallerError(leaderRequestError(error), isRepeatable);
     }
     this.#checkHandshake(error);
     await this.#backOff(error);
@@ -131,6 +131,6 @@ export class RetryState {
   }
 
   #finalError(error: ProglogError): ProglogError {
-    return this.#mayBeApplied ? leaderConnectionLostError(error) : error;
+    return this.#mayBeApplied ? leaderRequestError(error) : error;
   }
 }

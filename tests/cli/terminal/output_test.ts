@@ -3,10 +3,7 @@
 import assert from "node:assert/strict";
 import { AssertionError } from "../../../core/assert.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import {
-  leaderConnectionLostError,
-  toCallerError,
-} from "../../../core/outcomes.ts";
+import { leaderRequestError, toCallerError } from "../../../core/outcomes.ts";
 import { findReachableNode } from "../../../cli/shared/cluster_snapshot.ts";
 import { describeFailure, toSafeJson } from "../../../cli/terminal/output.ts";
 
@@ -128,8 +125,13 @@ Deno.test("describeFailure() does not present a failed transfer as a lost connec
   const error = new ProglogError("unavailable", message, {
     details: { transfer_target: "b" },
   });
-  const forwarded = toCallerError(leaderConnectionLostError(error), "no");
-  for (const failure of [error, forwarded]) {
+  const forwarded = toCallerError(leaderRequestError(error), "no");
+  const fromOlderNode = new ProglogError(
+    "outcome_unknown",
+    `Outcome unknown: lost the connection to the leader: ${message}`,
+    { details: error.details },
+  );
+  for (const failure of [error, forwarded, fromOlderNode]) {
     assert.equal(
       describeFailure(failure, "cluster transfer-leader").text,
       `proglog: ${message}. \`proglog status\` shows the leader and the state of each node`,

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { ProglogError, unknownOutcomeError } from "../../../../core/errors.ts";
+import { RetryState } from "../../../../net/service/requests/retries.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
 import type { GrpcClient } from "../../../../net/protocol/grpc/grpc_client.ts";
 import { Metadata } from "../../../../net/protocol/grpc/metadata.ts";
@@ -650,4 +651,22 @@ Deno.test("a stream that waits for records ends on a node that knows no leader",
   end();
   assert.equal(error.code, STATUS.UNAVAILABLE);
   assert.ok(cluster.time.monotonicMs() - fromMs < 500);
+});
+
+Deno.test("RetryState does not report the leader's error as a lost connection", async () => {
+  const environment = { clock: { monotonicMs: () => 0 } };
+  const { signal } = new AbortController();
+  for (
+    const cause of [
+      new ProglogError("unavailable", "The queue has changed"),
+      unknownOutcomeError("The queue has changed"),
+    ]
+  ) {
+    const retries = new RetryState(environment, { signal });
+    await assert.rejects(retries.waitAfterFailure(cause, "no"), {
+      code: "outcome_unknown",
+      message:
+        "Outcome unknown: the request to the leader failed: The queue has changed",
+    });
+  }
 });

@@ -156,7 +156,9 @@ function formatDeleteCommand(info: NamedQueue): string {
 /** Describes old jobs whose due times are unknown. */
 function describeBacklog(info: QueueInfo, oldest: Age): string {
   const age = formatOldAge(oldest);
-  const ageNote = age === undefined ? "" : `: the first was added ${age} ago`;
+  const ageNote = age === undefined
+    ? ""
+    : `: the first was appended ${age} ago`;
   return `has jobs that may be delayed or overdue${ageNote}${
     describeOldestJob(info)
   }`;

@@ -1,6 +1,6 @@
 /** The options and output formats that the subcommands of `proglog queues` share. */
 import { Buffer, isUtf8 } from "node:buffer";
-import { hasRestoreTime } from "../../../core/cluster/logs/restore_origin.ts";
+import { findCopyEvent } from "../../../core/cluster/logs/restore_origin.ts";
 import {
   formatDuration,
   formatElapsed,
@@ -37,22 +37,25 @@ export function letterOption() {
   );
 }
 
-/**
- * Formats jobs as a table. Columns that are empty in every row are omitted. `log` is their
- * partition, if the caller may describe that.
- */
+/** The logs from which jobs have their append times, if the caller may describe them. */
+export interface JobLogs {
+  readonly partition?: LogInfo | undefined;
+  readonly deadLetters?: LogInfo | undefined;
+}
+
+/** Formats jobs as a table. Columns that are empty in every row are omitted. */
 export function formatJobTable(
   jobs: readonly JobInfo[],
   nowMs: number,
   width: number,
-  log?: LogInfo,
+  logs: JobLogs = {},
 ): string[] {
   const rows = jobs.map((job) => ({
     JOB: `${job.offset}`,
     ID: escapeInvisible(job.id ?? ""),
     STATE: job.isCanceled ? "canceled" : job.state,
     FAILURES: `${job.attempts}`,
-    WHEN: formatJobTime(job, nowMs, log),
+    WHEN: formatJobTime(job, nowMs, logs),
     WORKER: escapeInvisible(job.worker ?? ""),
     // The offset of a foreign job belongs to another job, so only --letter selects it.
     "--letter": job.isForeign ? `${job.letter ?? ""}` : "",
@@ -97,7 +100,7 @@ export function formatJobTable(
 function formatJobTime(
   job: JobInfo,
   nowMs: number,
-  log: LogInfo | undefined,
+  logs: JobLogs,
 ): string {
   const { state, dueMs = 0, appendTimeMs, finishedMs } = job;
   if (finishedMs !== undefined) {
@@ -105,10 +108,12 @@ function formatJobTime(
   }
   if (dueMs > nowMs) return `due in ${formatDuration(dueMs - nowMs)}`;
   const elapsedMs = nowMs - Math.max(dueMs, appendTimeMs);
-  if (state === "dead") return `died ${formatElapsed(elapsedMs)}`;
-  return dueMs > 0
+  const event = describeAppend(job, logs, nowMs);
+  // A job that was due before a restore or a copy has been due for longer than `elapsedMs`.
+  const isDue = event === "added" ? dueMs > 0 : dueMs > appendTimeMs;
+  return isDue && state !== "dead"
     ? `due for ${formatDuration(Math.max(0, elapsedMs))}`
-    : `${describeAppend(job, log, nowMs)} ${formatElapsed(elapsedMs)}`;
+    : `${event} ${formatElapsed(elapsedMs)}`;
 }
 
 function formatPreview(job: JobInfo): string {
@@ -181,19 +186,27 @@ function formatFailures(
 /** Names the event that the append time of a job records. */
 function describeAppend(
   job: JobInfo,
-  log: LogInfo | undefined,
+  logs: JobLogs,
   nowMs: number,
 ): string {
-  if (job.state === "dead" || job.state === "resolved") return "died";
-  return log && hasRestoreTime(job, log, nowMs) ? "restored" : "added";
+  const { state, letter, appendTimeMs, record } = job;
+  const hasDied = state === "dead" || state === "resolved";
+  const [log, offset] = hasDied
+    ? [logs.deadLetters, letter]
+    : [logs.partition, job.offset];
+  const hasTimestamp = record?.timestampMs !== undefined;
+  const event = log === undefined || offset === undefined
+    ? undefined
+    : findCopyEvent({ offset, appendTimeMs, hasTimestamp }, log, nowMs);
+  return event ?? (hasDied ? "died" : "added");
 }
 
-/** Formats all details of one job. `log` is its partition, if the caller may describe that. */
+/** Formats all details of one job. */
 export function formatJobDetails(
   job: JobInfo,
   info: NamedQueue,
   nowMs: number,
-  log?: LogInfo,
+  logs: JobLogs = {},
 ): string[] {
   const { attemptsMax, deadLog } = info;
   const { state, attempts, dueMs, letter, record, appendTimeMs } = job;
@@ -220,7 +233,7 @@ export function formatJobDetails(
     ): [string, string] => [n === 0 ? "stack" : "", line]),
     ["due", dueMs !== undefined && formatDue(dueMs, formatTime)],
     [
-      describeAppend(job, log, nowMs),
+      describeAppend(job, logs, nowMs),
       appendTimeMs > 0 && formatPastTime(appendTimeMs, nowMs),
     ],
     ["finished", finishedMs !== undefined && formatPastTime(finishedMs, nowMs)],

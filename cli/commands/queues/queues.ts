@@ -46,6 +46,7 @@ import {
 import {
   formatJobDetails,
   formatJobTable,
+  type JobLogs,
   jobToJson,
   letterOption,
 } from "./queue_jobs.ts";
@@ -62,7 +63,7 @@ import { scheduleCommand } from "./queue_schedules.ts";
 import { setCommand } from "./queue_settings.ts";
 import { parseDurationMs, parseWholeNumber } from "../../text/units.ts";
 import { getPlace } from "../../shared/queue_names.ts";
-import { isOneOfSeveral } from "../../shared/partitions.ts";
+import { isOneOfSeveral, listLogsIfPossible } from "../../shared/partitions.ts";
 import { describePartition } from "../../../core/text/vocabulary.ts";
 import {
   readClusterSkewMs,
@@ -224,13 +225,31 @@ function showCommand(): AnyCommand {
         if (options.json) {
           printJson({ log: info.log, queue, ...jobToJson(job) });
         } else {
-          const log = await tryDescribeLog(client, info.log);
+          const logs = await describeJobLogs(client, info, [job]);
           const nowMs = await readClusterTimeMs(options);
-          formatJobDetails(job, info, nowMs, log).forEach(printEscaped);
+          formatJobDetails(job, info, nowMs, logs).forEach(printEscaped);
         }
         if (wait !== undefined) throwUnlessSucceeded(job);
       });
     });
+}
+
+/** Describes the logs from which some jobs of a queue have their append times. */
+async function describeJobLogs(
+  client: ProglogClient,
+  { log, deadLog }: QueueInfo,
+  jobs: readonly JobInfo[],
+): Promise<JobLogs> {
+  const partition = await tryDescribeLog(client, log);
+  if (jobs.every(({ letter }) => letter === undefined)) return { partition };
+  // The permission to list dead jobs does not cover their log, and a listing is never denied.
+  const listed = deadLog === undefined
+    ? []
+    : await listLogsIfPossible(client, deadLog);
+  return {
+    partition,
+    deadLetters: listed.find(({ name }) => name === deadLog),
+  };
 }
 
 /** Describes a log. Resolves to undefined if the cluster refuses. */
@@ -334,10 +353,10 @@ async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
       }
       const listing = await listJobs(client, info, query);
       const isTable = !options.json && listing.jobs.length > 0;
-      const partition = isTable
-        ? await tryDescribeLog(client, info.log)
-        : undefined;
-      printJobs(listing, { ...options, ...query, partition, skewMs });
+      const logs = isTable
+        ? await describeJobLogs(client, info, listing.jobs)
+        : {};
+      printJobs(listing, { ...options, ...query, logs, skewMs });
     }
   });
 }
@@ -366,9 +385,9 @@ async function listJobs(
 
 function printJobs(
   { log, queue, jobs, isTruncated, unwritten }: Listing,
-  { json, emptyMessage, partition, skewMs }: {
+  { json, emptyMessage, logs, skewMs }: {
     readonly skewMs: number;
-    readonly partition: LogInfo | undefined;
+    readonly logs: JobLogs;
     readonly json: boolean;
     readonly emptyMessage: string;
   },
@@ -387,7 +406,7 @@ function printJobs(
   else if (jobs.length === 0) printEscaped(emptyMessage);
   if (jobs.length === 0) return;
   const nowMs = Date.now() + skewMs;
-  for (const line of formatJobTable(jobs, nowMs, outputWidth(), partition)) {
+  for (const line of formatJobTable(jobs, nowMs, outputWidth(), logs)) {
     printEscaped(line);
   }
   if (isTruncated) {

@@ -2,7 +2,7 @@
  * A list of jobs. Each item shows the job's state and failure reason, and
  * expands to show its record, result and stack trace.
  */
-import { hasRestoreTime } from "../../../core/cluster/logs/restore_origin.ts";
+import { findCopyEvent } from "../../../core/cluster/logs/restore_origin.ts";
 import { formatElapsed } from "../../../core/text/units.ts";
 import { useEffect, useState } from "preact/hooks";
 import { describePartition } from "../../../core/text/vocabulary.ts";
@@ -45,7 +45,10 @@ interface Props {
 /** Renders a list of jobs. */
 export function JobList({ jobs, ...props }: Props) {
   const locate = usePartitions(jobs.map(({ log }) => log));
-  const getLogName = (job: Job) => job.log || props.queue.log;
+  const getLogName = (job: Job): string => {
+    const name = job.log || props.queue.log;
+    return job.letter === undefined ? name : `${name}.dead`;
+  };
   const logs = useLogs([...new Set(jobs.map(getLogName))].sort());
   return html`
     <ol class="card jobs" aria-label="Jobs">${jobs.map((job) =>
@@ -58,7 +61,9 @@ export function JobList({ jobs, ...props }: Props) {
 }
 
 /** Describes logs in the background. It omits those that the cluster does not describe. */
-function useLogs(names: readonly string[]): ReadonlyMap<string, LogInfo> {
+function useLogs(
+  names: readonly string[],
+): ReadonlyMap<string, LogInfo> {
   const [logs, setLogs] = useState(new Map<string, LogInfo>());
   useEffect(() => {
     for (const name of names.filter((name) => !logs.has(name))) {
@@ -182,20 +187,32 @@ function toRow({ record, offset, appendTimeMs }: Job): Row | undefined {
   return record && new Row(record, position);
 }
 
+/** Names the event that the append time of a job records. */
 function describeAppend(
   job: Job,
   log: LogInfo | undefined,
   nowMs: number,
 ): string {
-  const isRestored = log !== undefined && hasRestoreTime(
-    { offset: Number(job.offset), appendTimeMs: Number(job.appendTimeMs) },
-    { labels: log.settings?.labels ?? {}, createdMs: Number(log.createdMs) },
-    nowMs,
-  );
-  return isRestored ? "restored" : "added";
+  const hasDied = ["dead", "resolved"].includes(formatJobState(job));
+  const offset = hasDied ? job.letter : job.offset;
+  const event = log === undefined || offset === undefined
+    ? undefined
+    : findCopyEvent(
+      {
+        offset: Number(offset),
+        appendTimeMs: Number(job.appendTimeMs),
+        hasTimestamp: Number(job.record?.timestampMs) > 0,
+      },
+      { labels: log.settings?.labels ?? {}, createdMs: Number(log.createdMs) },
+      nowMs,
+    );
+  return event ?? (hasDied ? "died" : "added");
 }
 
-/** Returns the summary beside a job's state. `log` is its partition, if that is known. */
+/**
+ * Returns the summary beside a job's state. `log` is the log of its dead letter, or else
+ * its partition, if that is known.
+ */
 export function describeJob(
   job: Job,
   locate: Locate,
@@ -203,17 +220,19 @@ export function describeJob(
   log?: LogInfo,
 ): string {
   const { attempts, earlierAttempts = 0, worker } = job;
-  const hasDied = ["dead", "resolved"].includes(formatJobState(job));
   const dueMs = Number(job.dueMs);
   const finishedMs = Number(job.finishedMs);
   const sinceMs = Math.max(dueMs, Number(job.appendTimeMs));
   const age = formatDuration(Math.max(0, nowMs - sinceMs));
-  let timeText = `${hasDied ? "died" : describeAppend(job, log, nowMs)} ${
-    formatElapsed(nowMs - sinceMs)
-  }`;
+  const event = describeAppend(job, log, nowMs);
+  // A job that was due before a restore or a copy has been due for longer than `age`.
+  const isDue = event === "added"
+    ? dueMs > 0
+    : dueMs > Number(job.appendTimeMs);
+  let timeText = `${event} ${formatElapsed(nowMs - sinceMs)}`;
   if (finishedMs > 0) timeText = `finished ${formatAge(finishedMs)}`;
   else if (dueMs > nowMs) timeText = `due in ${formatDuration(dueMs - nowMs)}`;
-  else if (dueMs > 0) timeText = `due for ${age}`;
+  else if (isDue) timeText = `due for ${age}`;
   return [
     timeText,
     job.log !== "" && `in ${describePartition(locate(job.log))}`,

@@ -83,7 +83,7 @@ export function findProblems(queue: Queue): Problem[] {
       kind: "old_job",
       text: queue.mayOldestBeDelayed
         ? `has jobs that may be delayed or overdue${
-          age ? `: the first was added ${age} ago` : ""
+          age ? `: the first was appended ${age} ago` : ""
         }`
         : `has a job that has been open for ${age ?? "an unknown time"}`,
       remedy: workers === 0

@@ -62,19 +62,38 @@ export function getCopiedEnd(
   return end;
 }
 
-/** Reports whether the append time of a job is that of the restore of its log. */
-export function hasRestoreTime(
-  job: { readonly offset: number; readonly appendTimeMs: number },
+/** Reports whether a restore or a copy may have appended the record at an offset. */
+function mayBeCopied(
+  labels: Readonly<Record<string, string>>,
+  offset: number,
+): boolean {
+  return offset < getCopiedEnd({ labels: new Map(Object.entries(labels)) });
+}
+
+/**
+ * Returns the event that the append time of a job records, if that is a restore or a copy.
+ * For a dead letter, `offset` and `log` are those of the letter.
+ */
+export function findCopyEvent(
+  job: {
+    readonly offset: number;
+    readonly appendTimeMs: number;
+    readonly hasTimestamp: boolean;
+  },
   log: {
     readonly labels: Readonly<Record<string, string>>;
     readonly createdMs: number | undefined;
   },
   nowMs: number,
-): boolean {
-  const origin = parseOrigin(log.labels[ORIGIN_LABEL]);
+): "restored" | "copied" | undefined {
+  const { offset, appendTimeMs, hasTimestamp } = job;
   // A job that waited in a store has kept its time, which precedes the restored log,
   // or is in the future if a wrong clock has set it.
-  return job.offset < (origin?.endOffset ?? 0) &&
-    job.appendTimeMs >= (log.createdMs ?? 0) &&
-    job.appendTimeMs <= nowMs;
+  if (appendTimeMs < (log.createdMs ?? 0) || appendTimeMs > nowMs) {
+    return undefined;
+  }
+  const origin = parseOrigin(log.labels[ORIGIN_LABEL]);
+  if (offset < (origin?.endOffset ?? 0)) return "restored";
+  // The target of a copy may have records of its own. A copied record has a timestamp.
+  return hasTimestamp && mayBeCopied(log.labels, offset) ? "copied" : undefined;
 }

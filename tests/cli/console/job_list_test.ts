@@ -24,3 +24,36 @@ Deno.test("describeJob() does not report the time of a restore as that of an add
   assert.equal(describe("2", "7000"), "added 2 s ago");
   assert.match(describe("1", "99000"), /^added/);
 });
+
+Deno.test("describeJob() does not report the time of a restore or a copy as a due time or a death", () => {
+  const describe = (labels, fields) => {
+    const job = {
+      offset: "1",
+      appendTimeMs: "6000",
+      state: "JOB_STATE_READY",
+      dueMs: "1000",
+      log: "",
+      worker: "",
+      ...fields,
+    };
+    const log = { createdMs: "5000", settings: { labels } };
+    return describeJob(job, parsePartition, 9_000, log);
+  };
+  const [restored, copied] = [{ [ORIGIN_LABEL]: "- 2" }, { "copy.a.1": "2 2" }];
+  assert.equal(describe(restored, {}), "restored 3 s ago");
+  assert.equal(describe(restored, { dueMs: "7000" }), "due for 2 s");
+  assert.equal(describe(restored, { dueMs: "11000" }), "due in 2 s");
+  const record = { timestampMs: "500" };
+  assert.equal(describe(copied, { record }), "copied 3 s ago");
+  assert.equal(
+    describe(copied, { dueMs: "0", record: { timestampMs: "0" } }),
+    "added 3 s ago",
+  );
+  const dead = { state: "JOB_STATE_DEAD", dueMs: "0" };
+  assert.equal(
+    describe(restored, { ...dead, letter: "1" }),
+    "restored 3 s ago",
+  );
+  assert.equal(describe(restored, { ...dead, letter: "2" }), "died 3 s ago");
+  assert.equal(describe(restored, dead), "died 3 s ago");
+});

@@ -15,7 +15,7 @@ const QUEUE = {
   oldest: { offset: 7, attempts: 0, ageMs: HOUR_MS, mayBeDelayed: true },
 };
 const BACKLOG =
-  "has jobs that may be delayed or overdue: the first was added at least 60 min ago";
+  "has jobs that may be delayed or overdue: the first was appended at least 60 min ago";
 
 Deno.test("findQueueProblems() reports a backlog without naming a job that may be delayed", () => {
   assert.deepEqual(findQueueProblems(QUEUE).map(({ problem }) => problem), [

@@ -1,4 +1,5 @@
 /** Computes the statistics of a work queue, for listings and metrics. */
+import { getCopiedEnd } from "../../../../core/cluster/logs/restore_origin.ts";
 import type {
   OldestJob,
   QueueStats,
@@ -14,7 +15,11 @@ import { type Cold, isCold } from "../../../../core/cold_read.ts";
 import { tryCall } from "../../../../core/errors.ts";
 import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
 import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
-import { measureAge, type StartTime } from "../../../../core/timing/age.ts";
+import {
+  getAgeMinMs,
+  measureAge,
+  type StartTime,
+} from "../../../../core/timing/age.ts";
 import { readOrEstimateTime } from "../../append_times.ts";
 import {
   type GroupReplica,
@@ -175,10 +180,15 @@ export function findOldestJob(
     if (isCold(job)) return job;
     jobs.push(job);
   }
-  return jobs.sort((a, b) =>
+  const [oldest] = jobs.sort((a, b) =>
     b.ageMs - a.ageMs || Number(!b.mayBeDelayed) - Number(!a.mayBeDelayed) ||
     a.offset - b.offset
-  )[0];
+  );
+  // A restore or a copy gives a record a new append time, so the job may be older.
+  const copiedEnd = getCopiedEnd(input.replica.logs.settings(state.logId));
+  return oldest !== undefined && oldest.offset < copiedEnd && oldest.ageMs > 0
+    ? { ...oldest, ageMinMs: getAgeMinMs(oldest) }
+    : oldest;
 }
 
 /**

@@ -1,5 +1,7 @@
 /** Tests the times that the jobs and schedules of a restored topic report. */
 import assert from "node:assert/strict";
+import { withNotBefore } from "../../../../core/log/record/job_headers.ts";
+import { HOUR_MS } from "../../../../core/timing/time.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
 async function run(cluster: TestCluster, line: string): Promise<string> {
@@ -71,4 +73,59 @@ Deno.test("queues show does not report a job that a restore has omitted as cance
   assert.match((await cluster.run(restore)).err, /omits 1 of its dead jobs/);
   const { out, err } = await cluster.run("queues show copy --id a".split(" "));
   assert.match(out + err, /Cannot tell whether job "a" has run/);
+});
+
+for (const event of ["restored", "copied"]) {
+  Deno.test(`queues does not report when a job was ${event} as its age or due time`, async () => {
+    await using cluster = await TestCluster.start();
+    const headers = withNotBefore([], Date.now() - HOUR_MS);
+    await cluster.create("mail");
+    await cluster.client.produce([{ value: "x", headers }, { value: "y" }], {
+      log: "mail",
+    });
+    await run(cluster, "queues set mail");
+    if (event === "restored") {
+      const file = `${cluster.directory}/f`;
+      await run(cluster, `backup ${file}`);
+      await run(cluster, `backup restore ${file} --topic mail=copy`);
+    } else {
+      await run(cluster, "copy --topic mail --to copy");
+      await run(cluster, "queues set copy");
+    }
+    await cluster.client.produce([{ value: "z", headers }], { log: "copy" });
+    const listing = await run(cluster, "queues jobs copy");
+    assert.deepEqual(listing.match(/added|restored|copied|due for/g), [
+      event,
+      event,
+      "due for",
+    ]);
+    const details = await run(cluster, "queues show copy 0");
+    assert.match(details, /^due .*\(60 min ago\)$/m);
+    assert.deepEqual(details.match(/^(added|restored|copied)/gm), [event]);
+    // A lower bound of less than a second is shown as unknown.
+    await new Promise((resolve) => setTimeout(resolve, 1_000));
+    for (const command of ["queues", "status"]) {
+      const table = await run(cluster, command);
+      assert.match(table, /^copy .*#0, at least \d+ \w+ old/m, command);
+      assert.match(table, /^mail .*#0, \d+ \w+ old/m, command);
+    }
+  });
+}
+
+Deno.test("queues does not report the restore of a dead-job topic as the death of its jobs", async () => {
+  await using cluster = await TestCluster.start();
+  const queue = cluster.client.queue("mail", { attemptsMax: 1 });
+  const worker = queue.work(() => Promise.reject(new Error("no")));
+  await queue.add("x", { id: "a" });
+  await queue.waitFor("a").catch(() => undefined);
+  await worker.close();
+  assert.match(await run(cluster, "queues failures mail"), /died/);
+  const file = `${cluster.directory}/f`;
+  await run(cluster, `backup ${file}`);
+  await run(cluster, "topics delete mail.dead --yes");
+  await run(cluster, `backup restore ${file} --topic mail.dead`);
+  for (const command of ["failures mail", "show mail --id a"]) {
+    const output = await run(cluster, `queues ${command}`);
+    assert.deepEqual(output.match(/died|restored/g), ["restored"], command);
+  }
 });

@@ -195,14 +195,23 @@ export class Audit implements AuditLog {
 
 /**
  * Returns the line for a change. The field `act`, which is part of the log
- * format, names the method.
+ * format, names the method. If `forwarded` is set, `address` is that of the
+ * forwarding node, which logs a line of its own with the caller's address.
  */
 function toAuditLine(change: AuditedChange, outcome: string): AuditLine {
-  const { subject = "nobody", address } = change.call.peer;
+  const { subject = "nobody", address, isForwarded } = change.call.peer;
   const { method } = change;
   const act = typeof method === "string" ? method : formatMethodName(method);
   const fields = change.fields ?? requestFields(change);
-  return { act, ...fields, subject, address, outcome };
+  return {
+    act,
+    ...fields,
+    ...change.result,
+    subject,
+    address,
+    ...(isForwarded && { forwarded: true }),
+    outcome,
+  };
 }
 
 /**

@@ -86,7 +86,9 @@ export function formatPosition(position: Omit<CopyPosition, "source">): string {
 }
 
 /** Returns the positions of all copies into a log. */
-export function readPositions({ labels }: LogInfo): CopyPosition[] {
+export function readPositions(
+  { labels }: Pick<LogInfo, "labels">,
+): CopyPosition[] {
   return Object.entries(labels).filter(([label]) => isPositionLabel(label))
     .map(([label, text]) => {
       const words = text.split(" ");

@@ -1,11 +1,18 @@
-/** Finds the requests in the nodes' log events that delete records, set a schedule or withdraw access. */
+/**
+ * Finds the requests in the nodes' log events that delete something, move a reader, set a
+ * schedule or withdraw access.
+ */
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import {
   describePartition,
+  parseCursorName,
   parsePartition,
+  QUEUE_NAME_DEFAULT,
 } from "../../../core/text/vocabulary.ts";
+import { SECOND_MS } from "../../../core/timing/time.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import { formatNames } from "../../text/names.ts";
+import { readPositions } from "../copy/copy_target.ts";
 import type { Explanation } from "./explanation.ts";
 import type { TimelineEvent } from "./timeline.ts";
 
@@ -16,22 +23,133 @@ const WITHDRAWALS: readonly RegExp[] = [
   /^(created|updated) user .* disabled$/,
 ];
 
-/** Returns an explanation for each deleted topic, which names the user who deleted it. */
+/** Maximum time between the audit lines that one command causes. */
+const COMMAND_SPAN_MS = 10 * SECOND_MS;
+
+const TOPIC_DELETIONS: readonly string[] = ["Logs.Delete", "Topics.Delete"];
+
+type Fields = TimelineEvent["fields"];
+
+/** Describes a request, or returns undefined if it has changed nothing. */
+type Describer = (fields: Fields) => string | undefined;
+
+/** The describers of deletions, by method. */
+const DELETIONS: Readonly<Record<string, Describer>> = {
+  "Logs.Delete": ({ name }) => `topic ${name} was deleted`,
+  "Topics.Delete": ({ name }) => `topic ${name} was deleted`,
+  "RemoveNode": ({ node, nodeName }) => `node ${nodeName ?? node} was removed`,
+};
+
+/** The describers of the deletions and resets of groups, by method. */
+const GROUP_CHANGES: Readonly<Record<string, Describer>> = {
+  "Groups.Delete": describeGroupDeletion,
+  "Groups.Reset": ({ name }) => `group ${name} was reset`,
+  "Groups.Shift": ({ name }) => `group ${name} was reset`,
+  "ConsumerGroups.Delete": ({ groupId }) => `group ${groupId} was deleted`,
+  // These succeed even if they fail for every partition.
+  "ConsumerGroups.DeleteOffsets": ({ groupId }) =>
+    `a deletion of offsets ran on group ${groupId}`,
+  "ShareGroups.DeleteOffsets": ({ groupId }) =>
+    `a deletion of offsets ran on share group ${groupId}`,
+  "ShareGroups.AlterOffsets": ({ groupId }) =>
+    `a reset ran on share group ${groupId}`,
+};
+
+/** The effect of each method that changes a cursor or a queue in one partition. */
+const CURSOR_CHANGES: Readonly<Record<string, string>> = {
+  "Consumers.DeleteCursor": "deleted",
+  "Consumers.Reset": "reset",
+  "Consumers.Shift": "reset",
+};
+
+/** Returns an explanation for each deleted topic and removed node, which names the user. */
 export function explainDeletions(
   events: readonly TimelineEvent[],
 ): Explanation[] {
-  return findCalls(events, ["Logs.Delete", "Topics.Delete"])
-    .map((event) =>
-      attribute(event, `topic ${event.fields["name"]} was deleted`)
-    );
+  return explainCalls(events, DELETIONS);
+}
+
+/** Returns an explanation for each deletion or reset of a group, a cursor or a queue. */
+export function explainReaderChanges(
+  events: readonly TimelineEvent[],
+): Explanation[] {
+  return [
+    ...explainCalls(events, GROUP_CHANGES),
+    ...explainCursorChanges(events),
+  ];
+}
+
+function describeGroupDeletion(
+  { deleted, deletedCount }: Fields,
+): string | undefined {
+  // Agents of 0.8.0 log only the filter.
+  if (!Array.isArray(deleted)) return "a deletion of groups ran";
+  const count = Number(deletedCount);
+  if (count === 0) return undefined;
+  return count === 1
+    ? `group ${deleted[0]} was deleted`
+    : `groups ${formatNames(deleted.map(String), count)} were deleted`;
+}
+
+/**
+ * Explains the changes of cursors and queues. A command sends one request for each
+ * partition, so these are merged into one explanation with the time of the first.
+ */
+function explainCursorChanges(events: readonly TimelineEvent[]): Explanation[] {
+  const commands: { readonly key: string; readonly calls: TimelineEvent[] }[] =
+    [];
+  for (const call of findCalls(events, Object.keys(CURSOR_CHANGES))) {
+    const { log, subject } = call.fields;
+    const key = `${describeCursorChange(call.fields)} by ${subject}`;
+    const calls = commands.findLast((command) => command.key === key)?.calls;
+    const isSameCommand = calls !== undefined &&
+      call.timeMs - calls.at(-1)!.timeMs <= COMMAND_SPAN_MS &&
+      calls.every(({ fields }) => fields["log"] !== log);
+    if (isSameCommand) calls.push(call);
+    else commands.push({ key, calls: [call] });
+  }
+  return commands.map(({ calls }) => {
+    const first = calls[0]!;
+    const incident = describeCursorChange(first.fields);
+    if (calls.length > 1) {
+      return attribute(first, `${incident} (${calls.length} partitions)`);
+    }
+    const { partition } = parsePartition(getLogName(first.fields));
+    const suffix = partition === 0 ? "" : ` (partition ${partition})`;
+    return attribute(first, incident + suffix);
+  });
+}
+
+/** Describes the change of a cursor or a queue. The audit line does not say which it is. */
+function describeCursorChange(fields: Fields): string {
+  const name = String(fields["name"]);
+  const { topic } = parsePartition(getLogName(fields));
+  const effect = CURSOR_CHANGES[String(fields["act"])];
+  if (name === QUEUE_NAME_DEFAULT) return `queue ${topic} was ${effect}`;
+  const group = parseCursorName(name);
+  return group === undefined
+    ? `cursor or queue ${name} of topic ${topic} was ${effect}`
+    : `the position of group ${group} in topic ${topic} was ${effect}`;
+}
+
+function getLogName({ log }: Fields): string {
+  return String(log || DEFAULT_LOG);
 }
 
 /**
  * Returns an explanation for each user's last trim of a topic or a partition. Earlier
  * ones are only counted, because applications such as Kafka Streams trim continually.
+ * It omits the trims before `fromMs`, and those of a restore.
  */
-export function explainTrims(events: readonly TimelineEvent[]): Explanation[] {
+export function explainTrims(
+  events: readonly TimelineEvent[],
+  fromMs: number,
+): Explanation[] {
+  const topicChanges = findCalls(events, ["Logs.Create", ...TOPIC_DELETIONS]);
   const trims = findCalls(events, ["Trim", "TopicRecords.Trim"])
+    .filter((trim) =>
+      trim.timeMs >= fromMs && !isRestoreTrim(trim, topicChanges)
+    )
     // The trim of a topic without a position only erases the results of jobs.
     .filter(({ fields }) =>
       fields["act"] === "Trim" || fields["beforeLatest"] ||
@@ -55,23 +173,49 @@ export function explainTrims(events: readonly TimelineEvent[]): Explanation[] {
   });
 }
 
+/**
+ * Reports whether a trim only moves a new log to its first offset, as a restore does. The
+ * restore creates the log with that offset in a label, so such a trim deletes no record.
+ * `topicChanges` has the creations of logs and the deletions of topics.
+ */
+function isRestoreTrim(
+  { timeMs, fields }: TimelineEvent,
+  topicChanges: readonly TimelineEvent[],
+): boolean {
+  if (fields["act"] !== "Trim" || fields["beforeTimeMs"]) return false;
+  const log = getLogName(fields);
+  const { topic } = parsePartition(log);
+  const latest = topicChanges.findLast((change) => {
+    const { act, name } = change.fields;
+    const isAffected = name === log ||
+      (name === topic && act !== "Logs.Create");
+    return isAffected && change.timeMs <= timeMs;
+  });
+  const { labels = {} } = (latest?.fields["settings"] ?? {}) as {
+    readonly labels?: Record<string, string>;
+  };
+  return readPositions({ labels }).some(({ endOffset }) =>
+    endOffset === Number(fields["beforeOffset"])
+  );
+}
+
 /** Returns the topic or the partition that a trim names. */
 function describeTrimmed({ fields }: TimelineEvent): string {
-  const { topic, log } = fields;
+  const { topic } = fields;
   return topic === undefined
-    ? describePartition(parsePartition(String(log || DEFAULT_LOG)))
+    ? describePartition(parsePartition(getLogName(fields)))
     : `topic ${topic}`;
 }
 
-/** Returns an explanation for each new or changed schedule, which names its author. */
+/** Returns an explanation for each new, changed or deleted schedule, which names the user. */
 export function explainSchedules(
   events: readonly TimelineEvent[],
 ): Explanation[] {
   return findCalls(events, ["Queues.PutSchedule"])
-    .filter(({ fields }) => !fields["delete"])
     .map((event) => {
       const { id, topic } = event.fields;
-      return attribute(event, `schedule ${id} of topic ${topic} was set`);
+      const effect = event.fields["delete"] ? "deleted" : "set";
+      return attribute(event, `schedule ${id} of topic ${topic} was ${effect}`);
     });
 }
 
@@ -91,19 +235,57 @@ export function explainWithdrawals(
   });
 }
 
-/** Returns the successful calls of some methods, as the audit log names them. */
+/** Returns an explanation for each call that the describer of its method describes. */
+function explainCalls(
+  events: readonly TimelineEvent[],
+  describers: Readonly<Record<string, Describer>>,
+): Explanation[] {
+  return findCalls(events, Object.keys(describers)).flatMap((event) => {
+    const incident = describers[String(event.fields["act"])]!(event.fields);
+    return incident === undefined ? [] : attribute(event, incident);
+  });
+}
+
+/**
+ * Returns the successful calls of some methods, as the audit log names them. Two nodes log
+ * a forwarded call. The line of the forwarding node is preferred, because only it has the
+ * caller's address.
+ */
 function findCalls(
   events: readonly TimelineEvent[],
   methods: readonly unknown[],
 ): TimelineEvent[] {
-  return events.filter(({ message, fields }) =>
+  const calls = events.filter(({ message, fields }) =>
     message === LOG_MESSAGES.adminCall && methods.includes(fields["act"]) &&
     fields["outcome"] === "done"
   );
+  const direct = Map.groupBy(
+    calls.filter(({ fields }) => !fields["forwarded"]),
+    toRequestKey,
+  );
+  return calls.filter((call) => {
+    if (!call.fields["forwarded"]) return true;
+    const candidates = direct.get(toRequestKey(call)) ?? [];
+    const index = candidates.findIndex(({ node, timeMs }) =>
+      node !== call.node && Math.abs(timeMs - call.timeMs) <= COMMAND_SPAN_MS
+    );
+    if (index >= 0) candidates.splice(index, 1);
+    return index < 0;
+  });
+}
+
+/** Returns a key that is equal for the lines that two nodes log for one request. */
+function toRequestKey({ fields }: TimelineEvent): string {
+  return JSON.stringify({
+    ...fields,
+    address: undefined,
+    forwarded: undefined,
+  });
 }
 
 function attribute(event: TimelineEvent, incident: string): Explanation {
-  const { subject, address } = event.fields;
-  const cause = `${subject} requested it from ${address}`;
+  const { subject, address, forwarded } = event.fields;
+  const origin = forwarded ? "through another node" : `from ${address}`;
+  const cause = `${subject} requested it ${origin}`;
   return { timeMs: event.timeMs, incident, cause, evidence: [event] };
 }

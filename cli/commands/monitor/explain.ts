@@ -23,6 +23,7 @@ import { parseDurationMs } from "../../text/units.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { formatLocalTime } from "../../text/times.ts";
 import {
+  explainReaderChanges,
   explainSchedules,
   explainTrims,
   explainWithdrawals,
@@ -102,7 +103,8 @@ async function buildReport(
   return {
     explanations: [
       ...explain(timeline).filter(isRecent),
-      ...explainTrims(timeline.events.filter(isRecent)),
+      ...explainTrims(timeline.events, fromMs),
+      ...explainReaderChanges(timeline.events).filter(isRecent),
       ...explainSchedules(timeline.events).filter(isRecent),
       ...explainWithdrawals(timeline.events).filter(isRecent),
       ...explainPossibleLoss(snapshot, nowMs),

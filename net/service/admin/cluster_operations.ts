@@ -195,6 +195,8 @@ function removalSpec(
     method: api.Admin.method.removeNode,
     isUnlimited: true,
     isAudited: unlessDryRun,
+    // The request may have only the ID, which has no name after the removal.
+    toAuditResult: ({ nodeName }) => ({ nodeName }),
     authorize: (call, request) => {
       parseName(request.node, { kind: "node" });
       return authorizeAdmin(node, call);

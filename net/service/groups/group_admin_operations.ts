@@ -66,7 +66,16 @@ export function groupAdminOperations(
       { ...change, method: method.shift, execute: shiftGroup },
     ),
     delete: dispatcher.onLeader(
-      { ...change, method: method.delete, execute: deleteGroups },
+      {
+        ...change,
+        method: method.delete,
+        execute: deleteGroups,
+        // The filter does not say which groups it has selected.
+        toAuditResult: ({ deleted, deletedCount }) => ({
+          deleted,
+          deletedCount,
+        }),
+      },
     ),
     importOffsets: dispatcher.onLeader(
       { authorize, method: method.importOffsets, execute: importOffsets },

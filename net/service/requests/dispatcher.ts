@@ -67,6 +67,8 @@ export interface OperationSpec<Request, Response> {
     request: Request,
     response: Response | undefined,
   ) => AuditFields[];
+  /** Returns the fields of a response to audit together with the request. */
+  readonly toAuditResult?: (response: Response) => AuditFields;
   /** Returns the bytes of a request that count against the caller's limit. */
   readonly requestBytes?: (request: Request) => number;
   /** Returns the bytes of a response that count against the caller's limit. */
@@ -105,6 +107,8 @@ export interface AuditedChange {
   readonly request: unknown;
   /** The fields to log in place of the request. */
   readonly fields?: AuditFields;
+  /** The fields of the response to log in addition. */
+  readonly result?: AuditFields | undefined;
 }
 
 /** A request that a protocol could not decode. */
@@ -319,9 +323,12 @@ export class Dispatcher {
   }
 
   #withAudit<Request, Response>(
-    { method, isAudited, toAuditLines }:
+    { method, isAudited, toAuditLines, toAuditResult }:
       & Pick<AuditedChange, "method">
-      & Pick<OperationSpec<Request, Response>, "isAudited" | "toAuditLines">,
+      & Pick<
+        OperationSpec<Request, Response>,
+        "isAudited" | "toAuditLines" | "toAuditResult"
+      >,
     operation: UnaryOperation<Request, Response>,
   ): UnaryOperation<Request, Response> {
     const { auditLog } = this.#options;
@@ -336,7 +343,10 @@ export class Dispatcher {
         })) ?? [change];
       try {
         const response = await operation(call, request);
-        for (const line of describe(response)) auditLog.succeeded(line);
+        const result = toAuditResult?.(response);
+        for (const line of describe(response)) {
+          auditLog.succeeded({ ...line, result });
+        }
         return response;
       } catch (error) {
         if (!isAccessError(error)) auditLog.failed(describe()[0]!, error);

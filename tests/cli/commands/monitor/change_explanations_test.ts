@@ -1,5 +1,8 @@
 /** Tests that `proglog doctor history` lists the requests that delete records. */
 import assert from "node:assert/strict";
+import { explainDeletions } from "../../../../cli/commands/monitor/change_explanations.ts";
+import { Audit } from "../../../../net/agent/audit.ts";
+import { LOG_MESSAGES } from "../../../../net/telemetry/log_messages.ts";
 import { withSecureCluster } from "../../support/secure_cluster.ts";
 
 Deno.test("doctor history names the user who trimmed a topic or a partition", () =>
@@ -52,3 +55,81 @@ Deno.test("doctor history lists a disabled user, and no change that widens acces
       "created setting grants-only",
     ]);
   }));
+
+Deno.test("doctor history lists deleted and reset readers, and deleted schedules", () =>
+  withSecureCluster(async ({ expect, root }) => {
+    await expect("topics create mail -p 2", /created/);
+    await expect("queues set mail", /mail/);
+    await root.queues.putSchedule("mail", "yearly", {
+      cron: "0 0 1 1 *",
+      value: "x",
+    });
+    await expect("queues schedule mail yearly --delete", /yearly/);
+    await expect("groups reset mail --kind queue --to latest --yes", /mail/);
+    await expect("groups delete mail --kind queue --yes", /mail/);
+    await expect("groups reset billing -t mail --to earliest --yes", /mail/);
+    await expect("groups delete --prefix none --yes", /deleted 0/);
+    await expect("groups delete --prefix bill --yes", /deleted 1/);
+    const history = await expect("doctor history", /because root/);
+    assert.deepEqual(history.match(/(?<= )(queue|group|schedule) .* was .*/g), [
+      "schedule yearly of topic mail was set",
+      "schedule yearly of topic mail was deleted",
+      "queue mail was reset (2 partitions)",
+      "queue mail was deleted (2 partitions)",
+      "group billing was reset",
+      "group billing was deleted",
+    ]);
+  }));
+
+Deno.test("doctor history omits the trims with which a restore reaches the first offsets", () =>
+  withSecureCluster(async ({ expect }) => {
+    for (const [topic, count] of [["one", 1], ["two", 2]]) {
+      await expect(`topics create ${topic} -p ${count}`, /created/);
+      await expect(`produce -t ${topic} --partition 0 a b`, /1/);
+      await expect(`topics trim ${topic} --before latest --yes`, /./);
+      await expect(`produce -t ${topic} --partition 0 c d`, /3/);
+    }
+    await expect("backup $D/b.backup", /./);
+    await expect("backup restore $D/b.backup --topic one=new1,two=new2", /./);
+    const history = await expect("doctor history", /trim ran on topic one/);
+    assert.doesNotMatch(history, /new[12]/);
+    await expect("topics trim new1 --partition 0 --before 3 --yes", /new1/);
+    await expect("doctor history", /trim ran on topic new1\n.*:\d+\n/);
+  }));
+
+Deno.test("explainDeletions() lists a forwarded request once, and never with the address of a node", () => {
+  const toEvent = (node: string, fields: object) => ({
+    timeMs: 0,
+    node,
+    message: LOG_MESSAGES.adminCall,
+    fields: {
+      act: "RemoveNode",
+      node: "0c",
+      nodeName: "log3",
+      subject: "ops",
+      outcome: "done",
+      ...fields,
+    },
+  });
+  const onLeader = toEvent("log2", { address: "log1:1", forwarded: true });
+  const onFollower = toEvent("log1", { address: "laptop:1" });
+  const explain = (events) =>
+    explainDeletions(events).map((it) => `${it.incident}: ${it.cause}`);
+  assert.deepEqual(explain([onLeader, onFollower]), [
+    "node log3 was removed: ops requested it from laptop:1",
+  ]);
+  assert.deepEqual(explain([onLeader]), [
+    "node log3 was removed: ops requested it through another node",
+  ]);
+});
+
+Deno.test("the audit log marks a forwarded request", () => {
+  const lines = [];
+  const logger = { info: (_, fields) => lines.push(fields) };
+  const audit = new Audit({ logger } as never, undefined);
+  for (const isForwarded of [undefined, true]) {
+    const call = { peer: { address: "a:1", isForwarded } };
+    audit.succeeded({ method: "Trim", call, request: {} } as never);
+  }
+  assert.deepEqual(lines.map((line) => line.forwarded), [undefined, true]);
+});

@@ -214,7 +214,7 @@ export async function addCommands(
   for (const command of commands) {
     command.helpGroup(findHelpGroup(command.name()));
     nameSuccessor(command, command.name());
-    acceptYesInDeletions(command);
+    acceptYes(command);
     program.addCommand(command, { hidden: isFormer(command.name()) });
   }
 }
@@ -258,17 +258,22 @@ async function load(
 }
 
 /**
- * Adds a hidden --yes to the commands of a tree that delete something without a prompt,
- * so that a script can pass it to every deletion.
+ * Adds a hidden --yes to the subcommands and deletions of a tree that lack the option, so
+ * that a script can pass it to every administrative change. A command with subcommands is
+ * left out, because it would consume their --yes.
  */
-function acceptYesInDeletions(command: AnyCommand): void {
+function acceptYes(command: AnyCommand): void {
+  // A top-level command has no parent yet.
+  const isSubcommand = command.parent !== null && command.commands.length === 0;
   const isDeletion = ["delete", "remove", "revoke"].includes(command.name()) ||
     findOption(command, "delete") !== undefined;
-  if (isDeletion && findOption(command, "yes") === undefined) {
-    const option = new Option("--yes", "has no effect: there is no prompt");
+  if (
+    (isSubcommand || isDeletion) && findOption(command, "yes") === undefined
+  ) {
+    const option = new Option("--yes", "do not ask for confirmation");
     command.addOption(commandLineOnly(option).hideHelp());
   }
-  command.commands.forEach(acceptYesInDeletions);
+  command.commands.forEach(acceptYes);
 }
 
 /** Ends the help of a former command with the name of its successor. */

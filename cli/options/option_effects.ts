@@ -162,7 +162,7 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
 
 /**
  * The commands that delete data only with one of the listed options. Any other command
- * is destructive if it has both --dry-run and --yes.
+ * is destructive if its help lists both --dry-run and --yes.
  */
 export const DESTRUCTIVE_OPTIONS: ReadonlyMap<string, readonly string[]> =
   new Map([
@@ -187,7 +187,9 @@ export function isDestructive(command: AnyCommand): boolean {
   if (isSet(command, "dry-run")) return false;
   const options = DESTRUCTIVE_OPTIONS.get(resolveAlias(commandPath(command)));
   return options?.some((name) => isSet(command, name)) ??
-    ["dry-run", "yes"].every((name) => findOption(command, name) !== undefined);
+    ["dry-run", "yes"].every((name) =>
+      findOption(command, name)?.hidden === false
+    );
 }
 
 /**

@@ -489,6 +489,20 @@ function toNodeRole(replica: ReplicaStatus | undefined) {
   return replica.role === "learner" ? "learner" : "voter";
 }
 
+/**
+ * Returns the nodes with one entry for each agent. An agent that has lost its data
+ * directory joins with a new ID, while its former ID is still a member. That member is omitted.
+ */
+export function listDistinctNodes({ nodes }: ClusterSnapshot): NodeSnapshot[] {
+  const joining = nodes.filter(({ role, state }) =>
+    role === "joining" && state === "alive"
+  );
+  return nodes.filter(({ name, address, role, status }) =>
+    role === "joining" || status !== undefined ||
+    !joining.some((other) => other.name === name && other.address === address)
+  );
+}
+
 /** Returns the node with a name or an ID. Throws `not_found` or `unavailable`. */
 export function findReachableNode(
   { nodes }: ClusterSnapshot,

@@ -53,6 +53,8 @@ export interface NodeProblem {
     | "disk_writable"
     | "records_complete"
     | "access_current"
+    | "drained"
+    | "stopping"
     | "failed_check"
     | "damaged_log"
     | "at_risk"
@@ -91,7 +93,7 @@ export function* checkNodeStatus(
   for (const { name, problem } of status.failedChecks) {
     const isFull = isDiskLow && name === "disk_writable" && hasFullDisk(status);
     yield {
-      ...describeFailedCheck(name),
+      ...describeFailedCheck({ name, problem }),
       ...(isFull && { kind: "low_disk" }),
       ...(name === "disk_writable" && isFollower(status) &&
         { summary: "would reject appends as the leader" }),
@@ -344,7 +346,9 @@ function describeFullTable(table: NodeTable): NodeProblem {
   };
 }
 
-function describeFailedCheck(name: string): NodeProblem {
+function describeFailedCheck(
+  { name, problem }: { readonly name: string; readonly problem: string },
+): NodeProblem {
   switch (name) {
     case "disk_writable":
       return {
@@ -352,7 +356,10 @@ function describeFailedCheck(name: string): NodeProblem {
         summary: "appends are rejected",
       };
     case "not_draining":
-      return { kind: "failed_check", summary: "is out of service" };
+      return {
+        kind: problem.includes("drained") ? "drained" : "stopping",
+        summary: "is out of service",
+      };
     case "access_current":
       return {
         kind: "access_current",

@@ -6,6 +6,7 @@ import type { Command } from "commander";
 import { completionScript } from "../../cli/commands/help/completion.ts";
 import { buildProgram } from "../../cli/main.ts";
 import { FORMER_COMMANDS } from "../../cli/options/former_commands.ts";
+import { isDestructive } from "../../cli/options/option_effects.ts";
 import {
   commandPath,
   findOption,
@@ -285,4 +286,24 @@ Deno.test("buildProgram() lets every command that deletes something accept --yes
     ];
   };
   assert.deepEqual(findRejecting(program), []);
+});
+
+Deno.test("buildProgram() lets every subcommand accept --yes", async () => {
+  const findRejecting = (command) =>
+    command.commands.length > 0
+      ? command.commands.flatMap(findRejecting)
+      : findOption(command, "yes")
+      ? []
+      : [commandPath(command)];
+  const { commands } = await buildProgram();
+  const subcommands = commands.flatMap((command) => command.commands);
+  assert.deepEqual(subcommands.flatMap(findRejecting), []);
+});
+
+Deno.test("isDestructive() does not count a hidden --yes", async () => {
+  const { commands } = await buildProgram();
+  const topics = commands.find((command) => command.name() === "topics");
+  const find = (name) => topics.commands.find((it) => it.name() === name);
+  assert.equal(isDestructive(find("create")), false);
+  assert.equal(isDestructive(find("delete")), true);
 });

@@ -19,6 +19,7 @@ import { getOpenFileLimit } from "../../../net/os/file_limit.ts";
 import {
   type ClusterSnapshot,
   formatVersions,
+  listDistinctNodes,
   type NodeSnapshot,
   queryNode,
 } from "../../shared/cluster_snapshot.ts";
@@ -144,12 +145,14 @@ export async function checkNodes(
 ): Promise<Diagnosis[]> {
   const mixedVersions = formatVersions(snapshot);
   const version = snapshot.nodes.find(({ status }) => status)?.status?.version;
-  const nodeDiagnoses = await Promise.all(snapshot.nodes.map(async (node) => [
-    ...await checkPorts(node, options.gossipAddresses.get(node.id)),
-    node.status === undefined && node.certificateError === undefined
-      ? await checkHandshake(node, options)
-      : undefined,
-  ]));
+  const nodeDiagnoses = await Promise.all(
+    listDistinctNodes(snapshot).map(async (node) => [
+      ...await checkPorts(node, options.gossipAddresses.get(node.id)),
+      node.status === undefined && node.certificateError === undefined
+        ? await checkHandshake(node, options)
+        : undefined,
+    ]),
+  );
   return [
     {
       observation: `the nodes run version ${

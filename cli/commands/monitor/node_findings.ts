@@ -18,10 +18,10 @@ export function toFindings(
   status: GetStatusResponse,
   problems: Iterable<NodeProblem>,
 ): Finding[] {
-  return Array.from(problems, ({ summary, detail, ...problem }) => ({
+  return Array.from(problems, (problem) => ({
     severity: "care",
     node,
-    problem: detail === undefined ? summary : `${summary}: ${detail}`,
+    problem: describeProblem(problem),
     remedy: getRemedy(problem, status),
     ...(problem.table !== undefined && { table: problem.table }),
     ...(problem.kind === "ca" && { setting: "ca" }),
@@ -31,6 +31,14 @@ export function toFindings(
     ...(problem.transaction !== undefined &&
       { transaction: problem.transaction }),
   }));
+}
+
+/** Describes a problem, without the advice that its remedy repeats. */
+function describeProblem({ kind, summary, detail }: NodeProblem): string {
+  if (detail === undefined) return summary;
+  return `${summary}: ${
+    kind === "drained" ? detail.replace(/; run .*/, "") : detail
+  }`;
 }
 
 function getRemedy(
@@ -62,6 +70,12 @@ function getRemedy(
       return "It fetches them from the leader. If every node lacks them, accept the loss with `proglog topics trim`";
     case "access_current":
       return "Restore its contact with a leader, or repair its damage. To use its last rules, restart it with --access-max-age never";
+    case "drained":
+      return `Run \`${
+        formatCommand("cluster drain", [nodeName])
+      } --end\` to resume`;
+    case "stopping":
+      return "Start it again when it has stopped";
     case "failed_check":
       return "The check passes again when its cause is fixed";
     case "damaged_log":

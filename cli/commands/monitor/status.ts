@@ -30,6 +30,7 @@ import {
   findReachableNode,
   formatVersions,
   isVoter,
+  listDistinctNodes,
   type NodeSnapshot,
   queryLeader,
   takeClusterSnapshot,
@@ -267,7 +268,7 @@ function formatOverview(view: ClusterView, rows: number): Line[] {
   const topicsMax = Math.max(0, Math.min(rowsLeft, ROWS_MAX));
   const [nodeHeading = "", ...nodes] = formatTable([
     NODE_HEADINGS,
-    ...snapshot.nodes.map((node) => formatNodeRow(node, nowMs)),
+    ...listDistinctNodes(snapshot).map((node) => formatNodeRow(node, nowMs)),
   ], { width, optional: OPTIONAL_NODE_COLUMNS });
   const versions = formatVersions(snapshot);
   const lines: Line[] = [

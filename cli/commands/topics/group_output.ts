@@ -362,15 +362,18 @@ export function groupSummaryToJson(
 /**
  * Formats the time since a reader was last active. A queue or share group records only when
  * the first open job of its log ends. Later jobs, and jobs that have returned from its
- * store, may have ended since then.
+ * store, may have ended since then. With open jobs, the time is therefore shown only if
+ * it is recent and there are workers. An older one would make a busy queue look idle.
  */
 function formatActivity(
-  { kind, type, lag, activeMs }: Reader,
+  { kind, type, lag, activeMs, memberCount }: Reader,
   nowMs: number,
 ): string {
   const age = formatAge(activeMs, nowMs);
   if (kind !== "queue" && type !== "share") return age;
-  if (lag.records > 0) return "unknown";
+  const isBusy = memberCount > 0 && activeMs !== undefined &&
+    nowMs - activeMs <= MINUTE_MS;
+  if (lag.records > 0 && !isBusy) return "unknown";
   const isPast = activeMs !== undefined && activeMs <= nowMs + MINUTE_MS;
   return isPast ? `at most ${age}` : age;
 }

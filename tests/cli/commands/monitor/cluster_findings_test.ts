@@ -147,3 +147,21 @@ Deno.test("findProblems() does not promise that a follower with a full disk catc
   const lag = findings.find(({ problem }) => problem.endsWith("behind"));
   assert.equal(lag?.remedy, "It catches up when its disk accepts writes");
 });
+
+Deno.test("findProblems() gives the end of the drain as the remedy for a drained node", () => {
+  const find = (problem: string) => {
+    const status = create(GetStatusResponseSchema, {
+      nodeName: "n1",
+      diskFreeBytes: 10n ** 12n,
+      failedChecks: [{ name: "not_draining", problem }],
+    });
+    const nodes = [{ name: "n1", role: "voter", status }];
+    const finding = findProblems({ nodes, leader: "n2" } as never, 0).at(-1);
+    return `${finding.problem}. ${finding.remedy}`;
+  };
+  assert.equal(
+    find("the node is drained; run `proglog cluster drain n1 --end` to resume"),
+    "is out of service: the node is drained. Run `proglog cluster drain n1 --end` to resume",
+  );
+  assert.match(find("the agent is stopping"), /stopping\. Start it again/);
+});

@@ -86,3 +86,27 @@ Deno.test("judgeClocks() reports a problem only if the nodes differ from each ot
     "the clock of b is 5 s behind the local clock",
   ]);
 });
+
+Deno.test("checkNodes() checks a wiped node once, under its new ID", async () => {
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const address = `127.0.0.1:${listener.addr.port}`;
+  // The certificate error only spares the test a handshake.
+  const node = { name: "a", address, certificateError: {} };
+  const nodes = [
+    { ...node, id: "old", role: "voter", state: "unknown" },
+    { ...node, id: "new", role: "joining", state: "alive" },
+  ];
+  const gossipAddresses = new Map([["new", address]]);
+  const diagnoses = await checkNodes(
+    { nodes } as never,
+    { gossipAddresses } as never,
+  );
+  assert.deepEqual(
+    diagnoses.map(({ observation }) => observation)
+      .filter((observation) => observation.includes(" port ")),
+    [
+      `the gossip port of a is reachable at ${address}`,
+      `the RPC port of a is reachable at ${address}`,
+    ],
+  );
+});

@@ -31,3 +31,21 @@ Deno.test("formatGroupTable() shows the activity of a share group like that of a
   assert.match(format(1), / unknown +-$/);
   assert.match(format(0), / at most 5 s ago +-$/);
 });
+
+Deno.test("formatGroupTable() shows the recent activity of a queue whose workers have a backlog", () => {
+  const format = (nowMs: number) => {
+    const lag = { records: 9, ageMs: 0 };
+    const queue = {
+      name: "workers",
+      kind: "queue",
+      state: "Stable",
+      memberCount: 1,
+      activeMs: 1,
+      lag,
+      topics: [{ topic: "mail", lag, uncommittedCount: 0 }],
+    };
+    return formatGroupTable([queue as never], { nowMs, width: 200 })[1];
+  };
+  assert.match(format(5_001), / at most 5 s ago +-$/);
+  assert.match(format(600_001), / unknown +-$/);
+});

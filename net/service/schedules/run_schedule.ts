@@ -13,6 +13,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import type { Steps } from "../../../core/timing/steps.ts";
 import { encodeJobs } from "../atomic_writes/new_jobs.ts";
+import type { WriteSpace } from "../ledger/ledgers.ts";
 import type { NewEntry } from "../ledger/types.ts";
 import {
   createIdEntry,
@@ -265,8 +266,9 @@ export async function writeEntries(
   { ledgers }: RaftGroup,
   appends: readonly AtomicAppend[],
   entries: readonly NewEntry[],
+  space: WriteSpace = "free",
 ): Promise<void> {
-  const { kind } = await ledgers.write({ appends }, entries);
+  const { kind } = await ledgers.write({ appends, space }, entries);
   if (kind === "applied") return;
   const message = "Cannot store the schedule: its topic was deleted";
   throw new ProglogError("not_found", message, { outcome: "not_done" });

@@ -171,7 +171,9 @@ async function putSchedule(
       // A write that fails may still take effect, so the timer is notified first.
       markUnread(schedules, ref, nowMs);
     }
-    if (entries.length > 0) await writeEntries(raftGroup, [], entries);
+    // A schedule that a full disk kept would add jobs as soon as there is space.
+    const space = definition === undefined ? "reserve" : "free";
+    if (entries.length > 0) await writeEntries(raftGroup, [], entries, space);
     return {
       changed,
       nextMs: schedule &&

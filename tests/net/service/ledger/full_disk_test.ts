@@ -140,3 +140,17 @@ Deno.test("a reset on a full disk is refused, and changes the state of no job", 
     assert.equal((await queue.get("done")).state, "done");
     assert.equal((await queue.get("open")).state, "ready");
   }));
+
+Deno.test("a full disk accepts the deletion of a schedule, but no new schedule", () =>
+  withSmallDisks(async ({ fixture, fill }) => {
+    const { client } = fixture;
+    const queue = client.queue(TOPIC);
+    const schedule = { data: 1, cron: "0 0 1 1 *" };
+    for (const id of ["deleted", "kept"]) await queue.schedule(id, schedule);
+    await fill();
+    assert.equal(await client.queues.deleteSchedule(TOPIC, "deleted"), true);
+    assert.deepEqual((await queue.schedules()).map(({ id }) => id), ["kept"]);
+    await assert.rejects(queue.schedule("new", schedule), {
+      code: "disk_full",
+    });
+  }));

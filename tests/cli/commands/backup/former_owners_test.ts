@@ -50,7 +50,8 @@ Deno.test("an application cannot create a reader or a schedule while its topic i
     await expect("backup take $D/f", /record/);
     await expect("topics delete mail --yes", /deleted/);
     // The restore fails at the queue's cursor.
-    await expect("consume --topic default --cursor blocker", /^/);
+    await expect("produce --topic default x", /0/);
+    await expect("consume --topic default --cursor blocker -n 1", /x/);
     await expect("access quotas set root cursors=1", /cursors/);
     const restore = "backup restore $D/f --topic mail";
     await expect(`${restore} --timeout 3s`, /did not complete/, { code: 1 });
@@ -59,7 +60,7 @@ Deno.test("an application cannot create a reader or a schedule while its topic i
     for (
       const line of [
         "queues set mail",
-        "consume --topic mail --cursor audit",
+        "consume --topic mail --cursor audit -n 1",
         "queues schedule mail daily x --every 1d",
       ]
     ) {

@@ -21,6 +21,8 @@ const IMPLEMENTATION = [
   "net/client/outages.ts",
   "net/client/retry.ts",
 ];
+/** The files that classify an error as an outage, but do not wait for its end. */
+const CLASSIFIERS = ["cli/commands/backup/restore_logs.ts"];
 /** The options that keep a command running. */
 const LOOP_OPTIONS = ["--follow", "--exec"];
 
@@ -30,7 +32,11 @@ Deno.test("every file that waits for outages belongs to a row", () => {
       LOOP_PATTERN.test(readFileSync(join(ROOT, path), "utf8"))
     );
   assert.deepEqual(IMPLEMENTATION.filter((path) => !users.includes(path)), []);
-  const listed = [...IMPLEMENTATION, ...LOOPS.flatMap(({ files }) => files)];
+  const listed = [
+    ...IMPLEMENTATION,
+    ...CLASSIFIERS,
+    ...LOOPS.flatMap(({ files }) => files),
+  ];
   assert.deepEqual(users.filter((path) => !listed.includes(path)), []);
   assert.deepEqual(listed.filter((path) => !existsSync(join(ROOT, path))), []);
 });

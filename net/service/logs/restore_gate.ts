@@ -10,7 +10,7 @@ import { describeLog } from "../../../core/cluster/logs/log_descriptions.ts";
 import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
-import type { RaftGroup } from "../raft_group.ts";
+import type { Guard } from "../access/guard.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { isPermitted } from "./log_access.ts";
@@ -44,7 +44,10 @@ export function requireRestored(
  * application that created a reader first would own it, and the restore would overwrite its schedules.
  */
 export function requireRestoredOrRestorer(
-  { replica, guard }: Pick<RaftGroup, "replica" | "guard">,
+  { replica, guard }: {
+    readonly replica: Pick<GroupReplica, "logs" | "topics">;
+    readonly guard: Guard;
+  },
   { peer }: Pick<Call, "peer">,
   logId: LogId,
 ): void {

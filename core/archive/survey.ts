@@ -6,6 +6,7 @@
  */
 import type { ProglogError } from "../errors.ts";
 import type { EncodedManifest } from "../pack/manifest_codec.ts";
+import { manifestKey } from "../pack/names.ts";
 import type { Pause } from "../pack/run.ts";
 import {
   type ArchiveReader,
@@ -16,7 +17,7 @@ import {
   listRestorePoints,
 } from "./catalog.ts";
 import { FolderListing } from "./folder_listing.ts";
-import { type Reference, ReferenceIndex } from "./manifests.ts";
+import { readManifest, type Reference, ReferenceIndex } from "./manifests.ts";
 import {
   decodeRestorePoint,
   decodeTail,
@@ -100,7 +101,7 @@ export interface SurveyOptions {
   readonly readsUnreceipted?: boolean;
 }
 
-/** Surveys one prefix. It reads each manifest only once. */
+/** Surveys one prefix. It reads each intact manifest only once. */
 export class Surveyor {
   /** The objects that the manifests of the last survey need. */
   readonly references: ReferenceIndex;
@@ -111,6 +112,8 @@ export class Surveyor {
   readonly #damagedUnreceipted = new Set<string>();
   /** The keys of the objects that every survey reads, until they are intact or gone. */
   readonly #suspects = new Set<string>();
+  /** The names of the manifests that every survey reads, until they are intact or unused. */
+  readonly #suspectManifests = new Set<string>();
   /** The sizes of the objects without a receipt that have been read, by key. */
   #verified = new Map<string, number>();
 
@@ -125,11 +128,17 @@ export class Surveyor {
   }
 
   /**
-   * Records that another reader has found a tail object or a restore point damaged.
-   * Surveys then read it, because no listing shows the damage or its repair.
+   * Records that another reader has found a tail object, a restore point or a manifest
+   * damaged. Surveys then read it, because no listing shows the damage or its repair.
    */
   markSuspect(key: string): void {
-    this.#suspects.add(key);
+    const name = getObjectName(key);
+    if (key === this.#getManifestKey(name)) this.#suspectManifests.add(name);
+    else this.#suspects.add(key);
+  }
+
+  #getManifestKey(name: string): string {
+    return manifestKey({ home: this.#clusterId, name });
   }
 
   /** Runs a survey. Rejects if the store cannot be accessed. */
@@ -243,9 +252,9 @@ export class Surveyor {
     for (const name of names.difference(new Set([""]))) {
       await references.read(store, name, pause).catch((error) => {
         if (!isObjectError(error)) throw error;
-        defects.push(
-          toManifestDefect(`${this.#clusterId}/manifests/${name}`, error),
-        );
+        // The index may get it from a running node, and would then not read it again.
+        this.#suspectManifests.add(name);
+        defects.push(toManifestDefect(this.#getManifestKey(name), error));
       });
     }
     const newestName = points.at(-1)?.manifestName ?? "";
@@ -273,6 +282,9 @@ export class Surveyor {
         lastManifest >= (points.length > 0 ? newestName : currentName)
       ) addSource(sources, reference);
     }
+    defects.push(
+      ...await this.#readSuspectManifests(names, defects, { store, pause }),
+    );
     return {
       objects,
       sources,
@@ -280,6 +292,33 @@ export class Surveyor {
       currentName,
       checkedPoints: new Set(points),
     };
+  }
+
+  /**
+   * Resolves to the defects of the suspect manifests among `names`, unless `known` already
+   * has them. It forgets the suspects that are intact or not among `names`.
+   */
+  async #readSuspectManifests(
+    names: ReadonlySet<string>,
+    known: readonly Defect[],
+    { store, pause }: Pick<SurveyOptions, "store" | "pause">,
+  ): Promise<Defect[]> {
+    const archive = { store, clusterId: this.#clusterId };
+    const hasDefect = matchManifests(
+      known.filter(({ role }) => role === "manifest"),
+    );
+    const defects: Defect[] = [];
+    for (const name of [...this.#suspectManifests]) {
+      if (hasDefect(name)) continue;
+      try {
+        if (names.has(name)) await readManifest(archive, name, pause);
+        this.#suspectManifests.delete(name);
+      } catch (error) {
+        if (!isObjectError(error)) throw error;
+        defects.push(toManifestDefect(this.#getManifestKey(name), error));
+      }
+    }
+    return defects;
   }
 
   /** Derives what can be restored, and selects the defects that matter. */

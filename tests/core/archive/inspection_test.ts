@@ -81,6 +81,23 @@ for (const folder of ["tail", "bases"]) {
   });
 }
 
+Deno.test("a check finds damage in the archived copy of the leader's manifest, and the leader replaces it", async () => {
+  await using cluster = await ArchiveWorld.create(["a"], { archiveKeepMs: 0 });
+  await cluster.produce(60);
+  const node = await cluster.backUp();
+  await cluster.time.run(3_000);
+  const key = cluster.bucket.keys(`${CLUSTER}/manifests/`).at(-1)!;
+  await corruptAndVerify(cluster, node, key);
+  await cluster.time.run(1_000);
+  await cluster.untilProblem(node, undefined);
+  cluster.destroy();
+  assert.deepEqual((await cluster.verify()).problems, []);
+  assert.deepEqual(
+    await cluster.readRestored({ onDamage: assert.fail }),
+    cluster.values,
+  );
+});
+
 Deno.test("the status omits the times that a deep check has found to be lost", async () => {
   await using cluster = await ArchiveWorld.create(["a"]);
   await cluster.produce(120);

@@ -357,6 +357,8 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
   "queues schedule not_found":
     "List the schedules with `proglog queues schedule TOPIC`, and the topics with `proglog topics`",
   "repair recover locked": "Stop the agent of this directory first",
+  "backup restore corrupt":
+    "If the cluster of this archive still runs, `proglog backup verify --deep` lists the damage. Put the objects back, or choose an earlier state with --to",
   "backup enable conflict":
     'To move to another archive, see "Move an archive" in docs/reference/disaster_recovery.md',
   "topics not_found": "List the topics with `proglog topics`",

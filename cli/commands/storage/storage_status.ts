@@ -135,7 +135,7 @@ function formatSummary(
   const { holds = [], omittedHoldCount = 0 } = storage.backup ?? {};
   return [
     `archive   ${formatArchive(storage)}`,
-    ...(storage.archive ? [`backup    ${formatBackup(storage)}`] : []),
+    ...(storage.archive ? [`backup    ${formatBackup(storage, nodes)}`] : []),
     `packs     ${formatPacks(storage)}`,
     ...holds.map((hold) => `held      for ${formatHold(hold)}`),
     ...(omittedHoldCount > 0 ? [`held      for ${omittedHoldCount} more`] : []),
@@ -163,7 +163,10 @@ export function formatHold(
   return `${name}, since ${formatLocalSeconds(Number(sinceMs))}`;
 }
 
-function formatBackup({ archive, backup }: StorageStatus): string {
+function formatBackup(
+  { archive, backup }: StorageStatus,
+  nodes: readonly NodeSnapshot[],
+): string {
   if (backup === undefined) return "unknown without a leader";
   if (["archive_copy", "archive_foreign"].includes(backup.problem)) {
     const command = `${formatRestoreCommand(archive)} --dry-run`;
@@ -176,9 +179,15 @@ function formatBackup({ archive, backup }: StorageStatus): string {
     ? "up to date"
     : `${bound}${formatDuration(Number(backup.lagMs))} behind`;
   const isUnchecked = backup.error !== "" && backup.problem === "";
-  return `${lag}; ${formatRestorableRange(backup)}${
-    isUnchecked ? ", as of the last successful check" : ""
-  }`;
+  // The leader derives the times from a listing, which does not show damage inside a pack.
+  const hasDamagedPack = nodes.some(({ status }) =>
+    Number(status?.storage?.damagedPackCount) > 0
+  );
+  return [
+    `${lag}; ${formatRestorableRange(backup)}`,
+    isUnchecked && "as of the last successful check",
+    hasDamagedPack && "unless that needs a damaged pack",
+  ].filter(Boolean).join(", ");
 }
 
 /** Formats the restorable times exactly, so that `restore --to` accepts both. */

@@ -62,3 +62,10 @@ Deno.test("findHint() points to the clock if a token has expired only on the nod
   assert.match(hint("2999-01-01T00:00:00.000Z"), /the node's clock is wrong/);
   assert.match(hint("2001-01-01T00:00:00.000Z"), /or a valid token/);
 });
+
+Deno.test("findHint() does not send a restore from a damaged archive to a data directory", () => {
+  for (const details of [{}, { pack: "p" }]) {
+    const error = new ProglogError("corrupt", "a", { details });
+    assert.match(findHint(error, "backup restore"), /`proglog backup /);
+  }
+});

@@ -120,3 +120,27 @@ Deno.test("formatStatus() names an earlier leader as a cause of a pending clock 
     /^clock +a: .* a wrong clock on this or an earlier leader/m,
   );
 });
+
+Deno.test("formatStatus() excepts the damaged packs of any node from the restorable times", () => {
+  const formatWithDamage = (damagedPacks: string[]) => {
+    const archive = { url: "file:///a" };
+    const backup = { restorableToMs: 1n };
+    const damagedPackCount = damagedPacks.length;
+    const nodes = [
+      { name: "a", role: "leader", storage: { archive, backup } },
+      {
+        name: "b",
+        role: "voter",
+        storage: { archive, damagedPacks, damagedPackCount },
+      },
+    ].map(({ storage, ...node }) => (
+      { ...node, status: create(GetStatusResponseSchema, { storage }) }
+    ));
+    return formatStatus({ leader: "a", nodes } as never, 0).join("\n");
+  };
+  assert.match(formatWithDamage([]), /^backup .* can restore \S+ to \S+$/m);
+  const text = formatWithDamage(["p"]);
+  assert.match(text, /^backup .* can restore .*, unless .* damaged pack$/m);
+  // A check without --deep does not find damage inside a pack.
+  assert.match(text, /`proglog backup verify --deep` to list the affected/);
+});

@@ -11,7 +11,10 @@ import {
   findProblems,
   formatQuorum,
 } from "./cluster_findings.ts";
-import type { NodeSnapshot } from "../../shared/cluster_snapshot.ts";
+import {
+  listDistinctNodes,
+  type NodeSnapshot,
+} from "../../shared/cluster_snapshot.ts";
 import { formatWorkerCount } from "../../shared/queue_table.ts";
 import { formatTable, type TableOptions, wrapText } from "../../text/table.ts";
 import { computeActivity, computeLogRates, type Sample } from "./top_sample.ts";
@@ -219,7 +222,7 @@ function rankNode({ role, status }: NodeSnapshot): number {
 }
 
 function formatNodeTable(view: TopView, width: number): Line[] {
-  const all = view.current.snapshot.nodes;
+  const all = listDistinctNodes(view.current.snapshot);
   const shown = new Set(
     all.toSorted((a, b) => rankNode(b) - rankNode(a)).slice(0, NODES_MAX),
   );

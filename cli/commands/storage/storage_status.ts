@@ -22,6 +22,7 @@ import { listClockNotices } from "../monitor/clock_notices.ts";
 import { formatLocalSeconds, formatLocalTime } from "../../text/times.ts";
 import {
   type ClusterSnapshot,
+  listDistinctNodes,
   type NodeSnapshot,
   takeClusterSnapshot,
 } from "../../shared/cluster_snapshot.ts";
@@ -108,7 +109,7 @@ export function formatStatus(
     "",
     ...formatTable([
       ["NODE", "SEGMENTS", "TO PACK", "LOCAL PACKS", "FREE", "STATE"],
-      ...snapshot.nodes.map((node) => formatNode(node, snapshot)),
+      ...listDistinctNodes(snapshot).map((node) => formatNode(node, snapshot)),
     ]),
     ...(findings.length > 0 ? [""] : []),
     ...findings.map(({ node, problem, remedy }) =>

@@ -176,3 +176,13 @@ Deno.test("renderTop() shows the age of a record by the nodes' time if the local
   const lines = renderTop(view, { columns: 120, rows: 40 });
   assert.ok(lines.some(({ text }) => /orders.* 7 s ago/.test(text)));
 });
+
+Deno.test("renderTop() lists a wiped node once", () => {
+  const current = sample(0, [
+    node("log1", [0, 0, 0]),
+    node("log2", "dead"),
+    { ...node("log2", [0, 0, 0]), id: "new", role: "joining" },
+  ], []);
+  const rows = render({ ...VIEW, current }).match(/^log2 +\w+/gm);
+  assert.deepEqual(rows?.map((row) => row.split(/ +/)[1]), ["joining"]);
+});

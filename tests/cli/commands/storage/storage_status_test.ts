@@ -144,3 +144,15 @@ Deno.test("formatStatus() excepts the damaged packs of any node from the restora
   // A check without --deep does not find damage inside a pack.
   assert.match(text, /`proglog backup verify --deep` to list the affected/);
 });
+
+Deno.test("formatStatus() lists a wiped node once", () => {
+  const status = create(GetStatusResponseSchema, { storage: {} });
+  const nodes = [
+    { name: "a", role: "leader", status },
+    { name: "b", address: "b:1", role: "voter", state: "failed" },
+    { name: "b", address: "b:1", role: "joining", state: "alive", status },
+  ];
+  const text = formatStatus({ leader: "a", nodes } as never, 0).join("\n");
+  assert.equal(text.match(/^b /gm)?.length, 1);
+  assert.doesNotMatch(text, /unreachable/);
+});

@@ -1,6 +1,9 @@
 /** The options and output formats that the subcommands of `proglog queues` share. */
 import { Buffer, isUtf8 } from "node:buffer";
-import { findCopyEvent } from "../../../core/cluster/logs/restore_origin.ts";
+import {
+  findCopyEvent,
+  isRestored,
+} from "../../../core/cluster/logs/restore_origin.ts";
 import {
   formatDuration,
   formatElapsed,
@@ -103,12 +106,17 @@ function formatJobTime(
   logs: JobLogs,
 ): string {
   const { state, dueMs = 0, appendTimeMs, finishedMs } = job;
+  const formatEnding = (elapsedMs: number): string =>
+    elapsedMs >= 0 && mayHaveEndedEarlier(job, logs)
+      ? `at least ${formatElapsed(elapsedMs)}`
+      : formatElapsed(elapsedMs);
   if (finishedMs !== undefined) {
-    return `finished ${formatElapsed(nowMs - finishedMs)}`;
+    return `finished ${formatEnding(nowMs - finishedMs)}`;
   }
   if (dueMs > nowMs) return `due in ${formatDuration(dueMs - nowMs)}`;
   const elapsedMs = nowMs - Math.max(dueMs, appendTimeMs);
   const event = describeAppend(job, logs, nowMs);
+  if (event === "died") return `died ${formatEnding(elapsedMs)}`;
   // A job that was due before a restore or a copy has been due for longer than `elapsedMs`.
   const isDue = event === "added" ? dueMs > 0 : dueMs > appendTimeMs;
   return isDue && state !== "dead"
@@ -201,6 +209,15 @@ function describeAppend(
   return event ?? (hasDied ? "died" : "added");
 }
 
+/** Reports whether a restore may have set the time at which a job died or was canceled. */
+function mayHaveEndedEarlier(
+  { offset, state, isCanceled, isForeign }: JobInfo,
+  { partition }: JobLogs,
+): boolean {
+  return (state === "dead" || state === "resolved" || isCanceled === true) &&
+    !isForeign && isRestored(partition?.labels, offset);
+}
+
 /** Formats all details of one job. */
 export function formatJobDetails(
   job: JobInfo,
@@ -215,6 +232,10 @@ export function formatJobDetails(
   const place = job.isForeign
     ? "an unidentified topic, possibly an earlier or another one"
     : describeNamedQueue(info);
+  const event = describeAppend(job, logs, nowMs);
+  const endingNote = mayHaveEndedEarlier(job, logs)
+    ? ", or before the restore"
+    : "";
   const stackLines = job.stack?.split(/\r?\n/) ?? [];
   const rows: [string, string | false | undefined][] = [
     ["job", `${job.offset} of ${place}`],
@@ -233,10 +254,16 @@ export function formatJobDetails(
     ): [string, string] => [n === 0 ? "stack" : "", line]),
     ["due", dueMs !== undefined && formatDue(dueMs, formatTime)],
     [
-      describeAppend(job, logs, nowMs),
-      appendTimeMs > 0 && formatPastTime(appendTimeMs, nowMs),
+      event,
+      appendTimeMs > 0 &&
+      formatPastTime(appendTimeMs, nowMs) +
+        (event === "died" ? endingNote : ""),
     ],
-    ["finished", finishedMs !== undefined && formatPastTime(finishedMs, nowMs)],
+    [
+      "finished",
+      finishedMs !== undefined &&
+      formatPastTime(finishedMs, nowMs) + endingNote,
+    ],
     ["copy", letter !== undefined && `offset ${letter} of topic ${deadLog}`],
     [
       "key",

@@ -2,7 +2,10 @@
  * A list of jobs. Each item shows the job's state and failure reason, and
  * expands to show its record, result and stack trace.
  */
-import { findCopyEvent } from "../../../core/cluster/logs/restore_origin.ts";
+import {
+  findCopyEvent,
+  isRestored,
+} from "../../../core/cluster/logs/restore_origin.ts";
 import { formatElapsed } from "../../../core/text/units.ts";
 import { useEffect, useState } from "preact/hooks";
 import { describePartition } from "../../../core/text/vocabulary.ts";
@@ -45,16 +48,18 @@ interface Props {
 /** Renders a list of jobs. */
 export function JobList({ jobs, ...props }: Props) {
   const locate = usePartitions(jobs.map(({ log }) => log));
-  const getLogName = (job: Job): string => {
-    const name = job.log || props.queue.log;
-    return job.letter === undefined ? name : `${name}.dead`;
-  };
-  const logs = useLogs([...new Set(jobs.map(getLogName))].sort());
+  const getPartitionName = (job: Job): string => job.log || props.queue.log;
+  const getLogName = (job: Job): string =>
+    `${getPartitionName(job)}${job.letter === undefined ? "" : ".dead"}`;
+  const names = [...jobs.map(getPartitionName), ...jobs.map(getLogName)];
+  const logs = useLogs([...new Set(names)].sort());
   return html`
     <ol class="card jobs" aria-label="Jobs">${jobs.map((job) =>
       html`
         <${JobItem} key=${`${job.log} ${job.offset} ${job.letter}`} job=${job} locate=${locate}
-          log=${logs.get(getLogName(job))} ...${props} />
+          log=${logs.get(getLogName(job))} partition=${logs.get(
+            getPartitionName(job),
+          )} ...${props} />
       `
     )}</ol>
   `;
@@ -78,12 +83,13 @@ function useLogs(
 }
 
 function JobItem(
-  { job, queue, locate, log, isExpanded = false, onRequest }:
+  { job, queue, locate, log, partition, isExpanded = false, onRequest }:
     & Omit<Props, "jobs">
     & {
       readonly job: Job;
       readonly locate: Locate;
       readonly log: LogInfo | undefined;
+      readonly partition: LogInfo | undefined;
     },
 ) {
   const [isOpen, setOpen] = useState(isExpanded);
@@ -112,6 +118,7 @@ function JobItem(
             locate,
             Date.now(),
             log,
+            partition,
           )}</span></p>
         ${job.reason !== "" && html`<p class="job-reason">${job.reason}</p>`}
         ${result !== undefined &&
@@ -218,6 +225,7 @@ export function describeJob(
   locate: Locate,
   nowMs: number,
   log?: LogInfo,
+  partition?: LogInfo,
 ): string {
   const { attempts, earlierAttempts = 0, worker } = job;
   const dueMs = Number(job.dueMs);
@@ -230,7 +238,14 @@ export function describeJob(
     ? dueMs > 0
     : dueMs > Number(job.appendTimeMs);
   let timeText = `${event} ${formatElapsed(nowMs - sinceMs)}`;
-  if (finishedMs > 0) timeText = `finished ${formatAge(finishedMs)}`;
+  const endedMs = finishedMs > 0 ? finishedMs : sinceMs;
+  const mayHaveEndedEarlier = (event === "died" || job.isCanceled === true) &&
+    job.isForeign !== true && endedMs <= nowMs &&
+    isRestored(partition?.settings?.labels, Number(job.offset));
+  if (mayHaveEndedEarlier) {
+    const ending = finishedMs > 0 ? "finished" : event;
+    timeText = `${ending} at least ${formatElapsed(nowMs - endedMs)}`;
+  } else if (finishedMs > 0) timeText = `finished ${formatAge(finishedMs)}`;
   else if (dueMs > nowMs) timeText = `due in ${formatDuration(dueMs - nowMs)}`;
   else if (isDue) timeText = `due for ${age}`;
   return [

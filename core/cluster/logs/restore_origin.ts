@@ -62,6 +62,17 @@ export function getCopiedEnd(
   return end;
 }
 
+/**
+ * Reports whether a restore has appended the record at an offset. The restore ends the
+ * dead and canceled jobs again, so such a job may have ended before its recorded time.
+ */
+export function isRestored(
+  labels: Readonly<Record<string, string>> | undefined,
+  offset: number,
+): boolean {
+  return offset < (parseOrigin(labels?.[ORIGIN_LABEL])?.endOffset ?? 0);
+}
+
 /** Reports whether a restore or a copy may have appended the record at an offset. */
 function mayBeCopied(
   labels: Readonly<Record<string, string>>,
@@ -92,8 +103,7 @@ export function findCopyEvent(
   if (appendTimeMs < (log.createdMs ?? 0) || appendTimeMs > nowMs) {
     return undefined;
   }
-  const origin = parseOrigin(log.labels[ORIGIN_LABEL]);
-  if (offset < (origin?.endOffset ?? 0)) return "restored";
+  if (isRestored(log.labels, offset)) return "restored";
   // The target of a copy may have records of its own. A copied record has a timestamp.
   return hasTimestamp && mayBeCopied(log.labels, offset) ? "copied" : undefined;
 }

@@ -57,3 +57,27 @@ Deno.test("describeJob() does not report the time of a restore or a copy as a du
   assert.equal(describe(restored, { ...dead, letter: "2" }), "died 3 s ago");
   assert.equal(describe(restored, dead), "died 3 s ago");
 });
+
+Deno.test("describeJob() reports the ending of a restored job as a lower bound", () => {
+  const partition = { settings: { labels: { [ORIGIN_LABEL]: "- 2" } } };
+  const describe = (fields) => {
+    const job = {
+      offset: "1",
+      appendTimeMs: "6000",
+      dueMs: "0",
+      log: "",
+      worker: "",
+      ...fields,
+    };
+    return describeJob(job, parsePartition, 9_000, undefined, partition);
+  };
+  const dead = { state: "JOB_STATE_DEAD", letter: "0" };
+  assert.equal(describe(dead), "died at least 3 s ago");
+  assert.equal(describe({ ...dead, offset: "2" }), "died 3 s ago");
+  const done = { state: "JOB_STATE_DONE", finishedMs: "7000" };
+  assert.doesNotMatch(describe(done), /at least/);
+  assert.equal(
+    describe({ ...done, isCanceled: true }),
+    "finished at least 2 s ago",
+  );
+});

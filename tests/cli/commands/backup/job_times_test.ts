@@ -129,3 +129,30 @@ Deno.test("queues does not report the restore of a dead-job topic as the death o
     assert.deepEqual(output.match(/died|restored/g), ["restored"], command);
   }
 });
+
+Deno.test("queues does not report the restore of a topic as the time at which its jobs ended", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("mail");
+  await run(cluster, "queues set mail");
+  const endJobs = async (topic: string, [dead, canceled]: string[]) => {
+    await run(cluster, `produce --topic ${topic} --job-id ${dead} x`);
+    await run(cluster, `produce --topic ${topic} --job-id ${canceled} x`);
+    await run(cluster, `queues discard ${topic} --id ${dead} --yes`);
+    await run(cluster, `queues discard ${topic} --id ${canceled} --drop --yes`);
+  };
+  await endJobs("mail", ["a", "b"]);
+  const file = `${cluster.directory}/f`;
+  await run(cluster, `backup ${file}`);
+  await run(cluster, `backup restore ${file} --topic mail=copy`);
+  await endJobs("copy", ["c", "d"]);
+  const dead = await run(cluster, "queues failures copy");
+  assert.match(dead, / a .* died at least \d+ \w+ ago/);
+  assert.match(dead, / c .* died \d+ \w+ ago/);
+  const done = await run(cluster, "queues jobs copy --state done");
+  assert.match(done, / b .* finished at least \d+ \w+ ago/);
+  assert.match(done, / d .* finished \d+ \w+ ago/);
+  const show = (id: string) => run(cluster, `queues show copy --id ${id}`);
+  assert.match(await show("a"), /^died .*, or before the restore$/m);
+  assert.match(await show("b"), /^finished .*, or before the restore$/m);
+  assert.doesNotMatch(await show("c") + await show("d"), /restore/);
+});

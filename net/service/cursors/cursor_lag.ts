@@ -9,6 +9,7 @@ import {
   effectiveLimits,
 } from "../../../core/cluster/retention/retention.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
+import { getCopiedEnd } from "../../../core/cluster/logs/restore_origin.ts";
 import { isRetentionPaused } from "../../../core/cluster/logs/retention_pause.ts";
 import {
   countOpenJobs,
@@ -17,7 +18,12 @@ import {
 import { countStoredJobs } from "../../../core/cluster/queues/store_state.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../../../core/limits.ts";
-import { type Age, maxAge, measureAge } from "../../../core/timing/age.ts";
+import {
+  type Age,
+  getAgeMinMs,
+  maxAge,
+  measureAge,
+} from "../../../core/timing/age.ts";
 import { estimateOffsetAtTime, findAppendTime } from "../append_times.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
@@ -63,16 +69,13 @@ export interface LagInput {
 
 /** Returns the lag of a cursor, or `Cold`. */
 export function computeLag(input: LagInput): LagStats | Cold {
-  const { cursor, log, nowMs } = input;
+  const { cursor, state, log, replica, nowMs } = input;
   const counts = countLag(input);
   if (counts.records === 0) {
     return { ...counts, ageMs: 0, timeToLossMs: undefined };
   }
-  const first = findAppendTime(
-    log,
-    Math.max(cursor.offset, log.lowestOffset),
-    nowMs,
-  );
+  const firstOffset = Math.max(cursor.offset, log.lowestOffset);
+  const first = findAppendTime(log, firstOffset, nowMs);
   if (isCold(first)) return first;
   const time = first ?? { timeMs: nowMs };
   const timeToLossMs = estimateTimeToLoss(input, {
@@ -80,7 +83,12 @@ export function computeLag(input: LagInput): LagStats | Cold {
     bytes: counts.bytes,
   });
   if (isCold(timeToLossMs)) return timeToLossMs;
-  return { ...counts, ...measureAge(time, nowMs), timeToLossMs };
+  const age = measureAge(time, nowMs);
+  const lag = { ...counts, ...age, timeToLossMs };
+  // A restore or a copy gives a record a new append time, so the record may be older.
+  return firstOffset < getCopiedEnd(replica.logs.settings(state.id))
+    ? { ...lag, ageMinMs: getAgeMinMs(age) }
+    : lag;
 }
 
 /**

@@ -156,3 +156,18 @@ Deno.test("queues does not report the restore of a topic as the time at which it
   assert.match(await show("b"), /^finished .*, or before the restore$/m);
   assert.doesNotMatch(await show("c") + await show("d"), /restore/);
 });
+
+Deno.test("groups reports the lag in a restored topic as a lower bound", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("mail");
+  await run(cluster, "produce --topic mail x y");
+  await run(cluster, "consume --topic mail --cursor reader --count 1");
+  const file = `${cluster.directory}/f`;
+  await run(cluster, `backup ${file}`);
+  await run(cluster, `backup restore ${file} --topic mail=copy`);
+  // A lower bound of less than a second is shown as unknown.
+  await new Promise((resolve) => setTimeout(resolve, 1_000));
+  const table = await run(cluster, "groups");
+  assert.match(table, /^reader +cursor +copy .* 1 +at least \d+ /m);
+  assert.doesNotMatch(table, /^reader +cursor +mail .*at least/m);
+});

@@ -1,4 +1,4 @@
-/** Tells the user that a listing covers topics whose restore is incomplete. */
+/** Tells the user that a listing or a copy covers topics whose restore is incomplete. */
 import { isBeingRestored } from "../../core/cluster/logs/retention_pause.ts";
 import { escapeInvisible } from "../../core/names.ts";
 import type { ProglogClient } from "../../net/client/mod.ts";

@@ -23,6 +23,7 @@ import {
   takeBackup,
   writeBackup,
 } from "./take_backup.ts";
+import { describePartialTopics } from "./partial_topics.ts";
 import { describeMissingStores } from "./stored_jobs.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { createDisk } from "../../../net/os/disk.ts";
@@ -315,6 +316,9 @@ export function verifyCommand(): AnyCommand {
     const contents = await inspectBackup(backup.disk, backup.path);
     if (json) printJson(contentsToJson(contents));
     else for (const line of formatContents(contents)) printEscaped(line);
+    for (const warning of describePartialTopics(contents.logs)) {
+      printNotice(warning);
+    }
   });
 }
 

@@ -26,6 +26,7 @@ import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { getEnv, onSignal } from "../../../net/os/process.ts";
 import { createOutageReporter, retryAtStartup } from "../../shared/outages.ts";
 import { withClient } from "../../shared/connection.ts";
+import { warnOfIncompleteRestores } from "../../shared/incomplete_restores.ts";
 import { parseStartPosition } from "../records/consume.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
 import { applySettings, loadConfigFile } from "../../options/settings.ts";
@@ -277,6 +278,11 @@ async function copyBetween(
     }
   }
   rejectSelfCopy(source, target);
+  const [prefix = ""] = source.log.split("*");
+  await warnOfIncompleteRestores(
+    source.client,
+    prefix === source.log ? { name: source.log } : { prefix },
+  );
   const tally = {
     copiedCount: 0,
     withheldCount: 0,

@@ -25,6 +25,7 @@ import {
 } from "../../options/options.ts";
 import { parsePartition } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
+import { warnOfIncompleteRestores } from "../../shared/incomplete_restores.ts";
 import {
   toReaderPermissions,
   toViewPermission,
@@ -96,6 +97,7 @@ function listCommand(): AnyCommand {
         const groups: Reader[] = await Array.fromAsync(
           client.groups.list({ ...filter, ...(topic && { topic }) }),
         );
+        await warnOfIncompleteRestores(client, { name: topic });
         // Only a group has an owner and an idle time.
         if (Object.keys(filter).length > 0) return groups;
         const ofGroups = new Set(groups.map(({ name }) => toCursorName(name)));

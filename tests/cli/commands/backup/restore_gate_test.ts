@@ -67,17 +67,34 @@ Deno.test("a topic rejects its clients until its restore is complete", async () 
     await run(cluster, "topics describe mail"),
     /restore +INCOMPLETE/,
   );
-  for (const line of ["topics", "queues", "queues schedule mail"]) {
+  for (
+    const line of [
+      "topics",
+      "queues",
+      "queues schedule mail",
+      "groups",
+      "copy --topic mail --to whole",
+      "copy --from mail --to log",
+      "copy --from ma* --to matched*",
+    ]
+  ) {
     const { err } = await cluster.run(line.split(" "));
     assert.match(err, /the restore of topic mail is incomplete/, line);
   }
-  for (const line of ["topics list x", "queues list --topic default"]) {
+  for (
+    const line of [
+      "topics list x",
+      "queues list --topic default",
+      "groups list --topic default",
+    ]
+  ) {
     assert.doesNotMatch((await cluster.run(line.split(" "))).err, /restore/);
   }
   const partial = `${cluster.directory}/partial`;
   for (
     const line of [
       `take ${partial}`,
+      `verify ${partial}`,
       `restore ${partial} --topic mail=part --dry-run`,
     ]
   ) {

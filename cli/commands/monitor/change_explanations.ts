@@ -159,7 +159,8 @@ export function explainTrims(
     trims,
     (event) => `${describeTrimmed(event)} by ${event.fields["subject"]}`,
   );
-  return Array.from(repetitions.values(), (requests) => {
+  return Array.from(repetitions.values(), (calls) => {
+    const requests = omitConfirmations(calls);
     const last = requests.at(-1)!;
     // The audit line does not say whether the trim removed any record.
     const explanation = attribute(
@@ -171,6 +172,22 @@ export function explainTrims(
       `${explanation.cause}, the last of ${requests.length} such requests`;
     return { ...explanation, cause };
   });
+}
+
+/** Returns the first call of each command, which sends the same trim to every node. */
+function omitConfirmations(calls: readonly TimelineEvent[]): TimelineEvent[] {
+  const commands: TimelineEvent[][] = [];
+  for (const call of calls) {
+    const command = commands.at(-1);
+    const isConfirmation = command?.every((earlier) =>
+      earlier.node !== call.node &&
+      toRequestKey(earlier) === toRequestKey(call) &&
+      call.timeMs - earlier.timeMs <= COMMAND_SPAN_MS
+    );
+    if (isConfirmation) command!.push(call);
+    else commands.push([call]);
+  }
+  return commands.map(([first]) => first!);
 }
 
 /**

@@ -1,6 +1,9 @@
 /** Tests that `proglog doctor history` lists the requests that delete records. */
 import assert from "node:assert/strict";
-import { explainDeletions } from "../../../../cli/commands/monitor/change_explanations.ts";
+import {
+  explainDeletions,
+  explainTrims,
+} from "../../../../cli/commands/monitor/change_explanations.ts";
 import { Audit } from "../../../../net/agent/audit.ts";
 import { LOG_MESSAGES } from "../../../../net/telemetry/log_messages.ts";
 import { withSecureCluster } from "../../support/secure_cluster.ts";
@@ -24,6 +27,28 @@ Deno.test("doctor history names the user who trimmed a topic or a partition", ()
     );
     assert.doesNotMatch(history, /kept|was trimmed/);
   }));
+
+Deno.test("explainTrims() counts a trim that was sent to every node once", () => {
+  const trim = (beforeOffset: number) =>
+    ["a", "b", "c"].map((node, n) => ({
+      timeMs: beforeOffset * 100 + n,
+      node,
+      message: LOG_MESSAGES.adminCall,
+      fields: {
+        act: "Trim",
+        log: "t",
+        beforeOffset,
+        subject: "ops",
+        address: `h:${n}`,
+        outcome: "done",
+      },
+    }));
+  const explain = (...offsets: number[]) =>
+    explainTrims(offsets.flatMap(trim), 0).map(({ cause }) => cause).join();
+  assert.equal(explain(3), "ops requested it from h:0");
+  assert.match(explain(3, 5), /the last of 2 such requests$/);
+  assert.match(explain(3, 3, 3), /the last of 3 such requests$/);
+});
 
 Deno.test("doctor history lists the changes that withdraw access", () =>
   withSecureCluster(async ({ expect }) => {

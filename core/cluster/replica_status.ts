@@ -7,8 +7,8 @@ import type { PossibleLoss } from "./possible_loss.ts";
 /** The replication progress of a follower, as seen by the leader. */
 export interface FollowerStatus extends PeerStatus {
   /**
-   * Number of records that the follower is missing. Only the named log that
-   * contains the first missing record is counted.
+   * Number of records that the follower is missing, in all logs. It is an estimate
+   * if the follower is far behind.
    */
   readonly lagRecords: number;
   /** Approximate size of all entries that the follower is missing. */
@@ -23,8 +23,7 @@ export interface FollowerStatus extends PeerStatus {
 }
 
 /** The Raft status of a replica, with replication lag and sync latency. */
-export interface ReplicaStatus
-  extends Omit<RaftStatus, "peers" | "termStartIndex"> {
+export interface ReplicaStatus extends Omit<RaftStatus, "peers"> {
   /** The status of each follower. Empty unless this node is the leader. */
   readonly followers: readonly FollowerStatus[];
   /** Duration of the most recent sync of the Raft log. */

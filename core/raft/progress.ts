@@ -26,6 +26,11 @@ export class Progress {
   matchIndex: LogIndex = logIndex(0);
   /** The index of the next entry to send. */
   nextIndex: LogIndex;
+  /**
+   * The last entry that the follower probably has, according to its last rejection. It
+   * serves only the status, while the follower has not acknowledged anything.
+   */
+  presumedIndex: LogIndex;
   /** The commit index last sent to the follower. */
   sentCommitIndex: LogIndex = logIndex(0);
   /** Whether the follower wants to be notified of commits immediately. */
@@ -82,6 +87,7 @@ export class Progress {
 
   constructor(options: { nextIndex: LogIndex; nowMs: number }) {
     this.nextIndex = options.nextIndex;
+    this.presumedIndex = logIndex(options.nextIndex - 1);
     this.lastContactAtMs = options.nowMs;
   }
 
@@ -170,6 +176,7 @@ export class Progress {
     this.sentCommitIndex = logIndex(0);
     this.becomeProbe();
     this.nextIndex = logIndex(lastIndex + 1);
+    this.presumedIndex = logIndex(lastIndex);
   }
 
   /**
@@ -179,6 +186,7 @@ export class Progress {
   recordRejected(nextIndex: LogIndex): void {
     this.becomeProbe();
     if (nextIndex > this.nextIndex) this.nextIndex = nextIndex;
+    this.presumedIndex = logIndex(this.nextIndex - 1);
   }
 
   #clearInflight(): void {

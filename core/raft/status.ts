@@ -16,6 +16,8 @@ export interface PeerStatus {
   readonly id: NodeId;
   readonly state: Progress["state"];
   readonly matchIndex: LogIndex;
+  /** `matchIndex`, or the last entry that the peer probably has if it has acknowledged none. */
+  readonly presumedIndex: LogIndex;
   /**
    * The time since the last message from the peer, or since this leader's term
    * began.
@@ -54,8 +56,6 @@ export interface RaftStatus {
   readonly configurationIndex: LogIndex;
   /** The target of the leadership transfer in progress, if any. */
   readonly transferTo: NodeId | undefined;
-  /** The index of the first entry of the current term, if this node is the leader. */
-  readonly termStartIndex?: LogIndex;
   /** The progress of each follower. Empty unless this node is the leader. */
   readonly peers: readonly PeerStatus[];
   /** The election that waits for absent voters, if any. See `Raft.forceElection`. */
@@ -89,8 +89,6 @@ export function getStatus(state: RaftState): RaftStatus {
       ? state.role.transfer?.to
       : undefined,
     peers: getPeerStatuses(state),
-    ...(state.role.kind === "leader" &&
-      { termStartIndex: state.role.termStartIndex }),
     ...(blockedElection && { blockedElection }),
     ...(forcedWithout && { forcedWithout }),
     ...getForcedElections(state),
@@ -103,6 +101,7 @@ function getPeerStatuses(state: RaftState): PeerStatus[] {
     id,
     state: progress.state,
     matchIndex: progress.matchIndex,
+    presumedIndex: progress.matchIndex || progress.presumedIndex,
     silentMs: state.nowMs - progress.lastContactAtMs,
     isHeard: progress.hasResponded,
     lostIndex: progress.lostIndex,

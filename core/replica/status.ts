@@ -6,7 +6,7 @@ import type {
 } from "../cluster/replica_status.ts";
 import type { Clock } from "../env.ts";
 import type { ProglogError } from "../errors.ts";
-import { DEFAULT_LOG_ID, type LogIndex, logIndex, NO_LOG } from "../ids.ts";
+import { DEFAULT_LOG_ID, type LogIndex, logIndex } from "../ids.ts";
 import { describeDamage } from "../log/damage.ts";
 import type { Entry } from "../log/entry.ts";
 import type { Log } from "../log/log.ts";
@@ -23,12 +23,6 @@ import type { Recovered } from "./stored/recover.ts";
 import type { Passes } from "./tasks/passes.ts";
 import { findPossibleLoss } from "../cluster/possible_loss.ts";
 
-/**
- * Maximum number of entries scanned to find a lagging follower's first missing
- * record.
- */
-const LAG_SCAN_ENTRIES_MAX = 8;
-
 /** Returns the Raft status of a replica, including the lag of each follower. */
 export function getReplicaStatus(
   { loop, worker, missing }: {
@@ -39,7 +33,7 @@ export function getReplicaStatus(
   { log, pendingEntries, sections }: Recovered,
   clock: Clock,
 ): ReplicaStatus {
-  const { peers, termStartIndex, ...raft } = loop.raft.status;
+  const { peers, ...raft } = loop.raft.status;
   const nowMs = clock.wallMs();
   // Raft learns the time only from messages and ticks.
   const idleMs = Math.max(0, clock.monotonicMs() - loop.raft.nowMs);
@@ -49,10 +43,7 @@ export function getReplicaStatus(
       ...peer,
       silentMs: peer.silentMs + idleMs,
       ...estimateLag({ log, pendingEntries }, {
-        // The log of a silent peer is unknown, except that it lacks this term.
-        matchIndex: peer.isHeard || termStartIndex === undefined
-          ? peer.matchIndex
-          : logIndex(termStartIndex - 1),
+        matchIndex: peer.presumedIndex,
         nowMs,
       }),
       blockedBy: missing.mayExist && peer.state === "snapshot"
@@ -150,19 +141,12 @@ function estimateLag(
   }
   const from = logIndex(Math.max(follower.matchIndex + 1, log.firstIndex));
   const lagBytes = estimateBytesFrom(log, from);
-  const firstMissingEntry = readEntryIfInMemory(log, from);
-  if (firstMissingEntry === undefined) {
-    // The entry is unreadable, so count entries instead of records. Its age is
-    // unknown.
-    return { lagRecords: log.lastIndex - from + 1, lagBytes, lagMs: 0 };
-  }
+  // The age is unknown if the entry is unreadable, or is a bootstrap entry without a time.
+  const { appendTimeMs = 0 } = readEntryIfInMemory(log, from) ?? {};
   return {
-    lagRecords: countRecordsFrom({ log, pendingEntries }, firstMissingEntry),
+    lagRecords: pendingEntries.countRecordsFrom(from),
     lagBytes,
-    // The bootstrap entry may have no append time.
-    lagMs: firstMissingEntry.appendTimeMs === 0
-      ? 0
-      : Math.max(0, follower.nowMs - firstMissingEntry.appendTimeMs),
+    lagMs: appendTimeMs === 0 ? 0 : Math.max(0, follower.nowMs - appendTimeMs),
   };
 }
 
@@ -179,33 +163,6 @@ function estimateBytesFrom(log: Log, from: LogIndex): number {
       ? sum
       : sum + Math.round(sizeBytes * missingCount / count);
   }, 0);
-}
-
-/**
- * Returns the number of records from `firstMissingEntry` to the end of the log
- * to which they belong. Entries without new records are skipped, up to
- * `LAG_SCAN_ENTRIES_MAX`.
- */
-function countRecordsFrom(
-  { log, pendingEntries }: Pick<Recovered, "log" | "pendingEntries">,
-  firstMissingEntry: Entry,
-): number {
-  let entry: Entry | undefined = firstMissingEntry;
-  for (
-    let distance = 1;
-    distance < LAG_SCAN_ENTRIES_MAX && entry !== undefined;
-    distance++
-  ) {
-    const { logId, baseOffset, isCarried } = entry;
-    if (logId !== NO_LOG && !isCarried) {
-      return pendingEntries.nextOffset(logId) - baseOffset;
-    }
-    entry = readEntryIfInMemory(
-      log,
-      logIndex(firstMissingEntry.index + distance),
-    );
-  }
-  return 0;
 }
 
 /**

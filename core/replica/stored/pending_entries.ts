@@ -65,6 +65,10 @@ export class PendingEntries {
   readonly #waiters = new Map<LogIndex, EntryWaiter[]>();
   /** A ring buffer of the sizes of the entries from `#firstCachedSizeIndex` on. */
   readonly #sizes = new Float64Array(SIZE_CACHE_CAPACITY);
+  /** A ring buffer like `#sizes`, of the value of `#recordCount` before each entry. */
+  readonly #earlierRecordCounts = new Float64Array(SIZE_CACHE_CAPACITY);
+  /** The number of new records in the entries that this instance has appended. */
+  #recordCount = 0;
   #firstCachedSizeIndex: number;
   #configurations: ConfigurationEntry[];
   /** The index of the first damaged entry that could not be applied. */
@@ -160,6 +164,7 @@ export class PendingEntries {
     this.#tail.push(entry);
     this.#lastIndex = index;
     this.#sizes[index % SIZE_CACHE_CAPACITY] = sizeBytes;
+    this.#earlierRecordCounts[index % SIZE_CACHE_CAPACITY] = this.#recordCount;
     this.#firstCachedSizeIndex = Math.max(
       this.#firstCachedSizeIndex,
       index - SIZE_CACHE_CAPACITY + 1,
@@ -179,6 +184,7 @@ export class PendingEntries {
       );
       this.#nextOffsets.set(logId, entry.baseOffset + recordCount as Offset);
       this.ends.handleAppend(logId);
+      this.#recordCount += recordCount;
     }
     if (entry.configuration !== undefined) {
       const { configuration } = entry;
@@ -224,6 +230,7 @@ export class PendingEntries {
       if (recordCount === 0 || isCarried) continue;
       this.#nextOffsets.set(logId, baseOffset - skipCount as Offset);
       this.ends.handleTruncation(logId);
+      this.#recordCount -= recordCount;
     }
     this.#firstCachedSizeIndex = Math.min(this.#firstCachedSizeIndex, index);
   }
@@ -372,6 +379,19 @@ export class PendingEntries {
       if (waiter.term === term) waiter.committed(result);
       else waiter.failed(notLeaderError(undefined));
     }
+  }
+
+  /**
+   * Counts the records of all logs in the entries from `index` on. It assumes that the
+   * entries before the cached ones have as many on average, or one if those have none.
+   */
+  countRecordsFrom(index: LogIndex): number {
+    const firstCached = Math.max(index, this.#firstCachedSizeIndex);
+    const cachedEntries = this.#lastIndex - firstCached + 1;
+    const cachedRecords = cachedEntries <= 0 ? 0 : this.#recordCount -
+      this.#earlierRecordCounts[firstCached % SIZE_CACHE_CAPACITY]!;
+    const average = cachedRecords > 0 ? cachedRecords / cachedEntries : 1;
+    return cachedRecords + Math.round((firstCached - index) * average);
   }
 
   /** Reports whether the sizes of the entries from `index` on are cached. */

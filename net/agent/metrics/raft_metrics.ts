@@ -169,7 +169,8 @@ const GROUP_METRICS: readonly MetricDefinition<Replica>[] = [
 const PEER_METRICS: readonly MetricDefinition<FollowerStatus>[] = [
   {
     name: "proglog_peer_lag_records",
-    help: "Records that a follower does not have yet.",
+    help:
+      "Records that a follower does not have yet. An estimate if it is far behind.",
     type: "gauge",
     read: ({ lagRecords }) => lagRecords,
   },

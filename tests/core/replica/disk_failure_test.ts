@@ -106,6 +106,25 @@ Deno.test("a leader with a full disk steps down, and catches up once space is fr
   await world.stopAll();
 });
 
+Deno.test("a new leader reports the true lag of a follower with a full disk", async () => {
+  const world = await ReplicaWorld.create(IDS);
+  const former = await world.leader();
+  const [full, next] = world.getFollowers(former);
+  await world.produce(former, ["a", "b", "c"]);
+  await world.time.run(60_000);
+  fill(full.disk);
+  for (let n = 0; n < 5; n++) await world.produce(former, [BIG]);
+  await world.time.settled(former.replica.transferLeadership(next.id));
+  for (const waitMs of [1_000, 20_000]) {
+    await world.time.run(waitMs);
+    const { lagRecords, lagMs } = next.replica.status().followers
+      .find(({ id }) => id === full.id);
+    assert.equal(lagRecords, 5);
+    assert(lagMs < 60_000, `${lagMs}`);
+  }
+  await world.stopAll();
+});
+
 Deno.test("a follower with a full disk does not acknowledge, and catches up once space is freed", async () => {
   const world = await ReplicaWorld.create(IDS);
   const leader = await world.leader();

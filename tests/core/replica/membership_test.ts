@@ -5,6 +5,8 @@
 import assert from "node:assert/strict";
 import {
   bootstrapMember,
+  createLog,
+  encodeValues,
   readValues,
   ReplicaWorld,
 } from "./support/replica_world.ts";
@@ -117,6 +119,24 @@ Deno.test("status() on the leader reports each follower's lag and contact", asyn
   const lags = () =>
     leader.replica.status().followers.map((it) => it.lagRecords);
   await world.time.until(() => lags().every((lag) => lag === 0));
+  await world.stopAll();
+});
+
+Deno.test("status() counts the records of all logs in the lag of a follower", async () => {
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
+  const leader = await world.leader();
+  const logId = await world.time.settled(createLog(leader.replica, "other"));
+  await world.converge();
+  const [down] = world.getFollowers(leader);
+  world.isolate(down.id);
+  await world.produce(leader, ["x"]);
+  const records = encodeValues(["y", "z"]);
+  await world.time.settled(
+    leader.replica.propose({ records, count: 2 }, logId),
+  );
+  const follower = leader.replica.status().followers
+    .find(({ id }) => id === down.id);
+  assert.equal(follower?.lagRecords, 3);
   await world.stopAll();
 });
 

@@ -305,7 +305,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   restore_disturbed: "",
   restore_topic: "If `proglog backup restore` was interrupted, run it again",
   restored_log:
-    "Restore it under another name, with --topic NAME=NEW-NAME, or delete the existing topic if you do not need its records",
+    "Restore it under another name, with --topic NAME=NEW-NAME. If an application has created the topic again, stop that application, move its topic aside with `proglog topics rename` or delete it, and repeat this command",
   restore:
     "Start a new cluster with empty data directories, and point --addr at one of its nodes",
   rotation:

@@ -685,3 +685,35 @@ Deno.test("a job that has waited for its key in the store keeps its age", async 
   ending.resolve();
   await settle(worker.close());
 });
+
+Deno.test("a letter is foreign if its offset is at or beyond the end of the topic", async () => {
+  const { world, client, settle } = await start();
+  await settle(client.queue("draft").add("draft"));
+  await settle(client.queues.put({ log: "draft", queue: "workers" }));
+  const old = client.queue("mail");
+  const worker = old.work((job) => job.dead("failed"), { worker: "old" });
+  for (const data of ["a", "b", "c", "d"]) await settle(old.add(data));
+  await runFor(world, 1_000);
+  await settle(worker.close());
+  await settle(client.topics.delete("mail"));
+  await settle(client.logs.rename("draft", "mail"));
+  const name = { log: "mail", queue: "workers" };
+  const listForeign = (jobs) =>
+    jobs.filter((job) => job.isForeign).map((job) => job.offset).sort();
+  const dead = await settle(
+    Array.fromAsync(client.queues.jobs({ ...name, state: "dead" })),
+  );
+  assert.deepEqual(listForeign(dead), [0, 1, 2, 3]);
+  // No other job has this offset, so it selects the letter.
+  const byOffset = await settle(
+    client.queues.retryJobs({ ...name, offsets: [3] }),
+  );
+  assert.deepEqual(listForeign(byOffset.changed), [3]);
+  const offsets = dead.filter((job) => job.offset < 3).map((job) => job.letter);
+  const byLetter = await settle(
+    client.queues.retryJobs({ ...name, offsets, isLetter: true }),
+  );
+  assert.deepEqual(listForeign(byLetter.changed), [0, 1, 2]);
+  const { recordCount } = await settle(client.topics.describe("mail"));
+  assert.equal(recordCount, 5);
+});

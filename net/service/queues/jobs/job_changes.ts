@@ -49,7 +49,7 @@ interface ChangedJob {
   readonly worker?: string;
   /** The offset of the job's dead letter, if it has one. */
   readonly letter?: number;
-  /** Whether that letter belongs to another job than the one at `offset`. */
+  /** Whether that letter cannot be matched to a job at `offset`. */
   readonly isForeign?: boolean;
 }
 
@@ -416,8 +416,9 @@ export class JobChange {
         offset,
         state: JobState.DEAD,
         letter: letterOffset,
-        isForeign: request.isLetter &&
-          await this.#inspector.isForeignLetter(deadLetterLog, letter),
+        isForeign: await this.#inspector.isBeyondEnd(letter) ||
+          (request.isLetter &&
+            await this.#inspector.isForeignLetter(deadLetterLog, letter)),
       });
       if (batch?.isFull) await commit();
     }

@@ -502,8 +502,15 @@ export class JobInspector {
     letter: StoredDeadLetter,
   ): Promise<InspectedJob> {
     const job = await describeDeadJob(deadLetterLog, letter);
-    const isForeign = await this.isForeignLetter(deadLetterLog, letter);
+    const isForeign = await this.isBeyondEnd(letter) ||
+      await this.isForeignLetter(deadLetterLog, letter);
     return isForeign ? { ...job, isForeign } : job;
+  }
+
+  /** Reports whether the log has never had a job at the offset of a letter. */
+  async isBeyondEnd({ offset }: StoredDeadLetter): Promise<boolean> {
+    return offset >= this.openedLog.log.endOffset &&
+      await this.#readDeath(offset) === undefined;
   }
 
   /**

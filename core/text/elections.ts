@@ -35,6 +35,24 @@ export function getBlockedElectionRemedy({ absent }: BlockingMembers): string {
   }, or give up those records with \`proglog repair force-election\``;
 }
 
+/** The voters that cannot take part in an election, by name. */
+export interface MissingVoters {
+  readonly unreachable: readonly string[];
+  /** The voters whose agents run with an empty data directory, and so with a new ID. */
+  readonly empty: readonly string[];
+}
+
+/** Lists the missing voters by cause. Returns an empty string if there are none. */
+export function describeMissingVoters(
+  { unreachable, empty }: MissingVoters,
+): string {
+  return [
+    unreachable.length > 0 && `unreachable: ${unreachable.join(", ")}`,
+    empty.length > 0 &&
+    `cannot vote with an empty data directory: ${empty.join(", ")}`,
+  ].filter(Boolean).join("; ");
+}
+
 /** Describes a possible loss. */
 export function describePossibleLoss(
   { timeMs, electionCount, absent }: LossReport,

@@ -262,6 +262,7 @@ export class AgentNode implements Node, LeaderFinder {
     const missingQuorum = describeMissingQuorum(
       status.configuration,
       (id) => this.#isConnected(id),
+      this.#listEmptyNodes(),
     );
     if (missingQuorum === undefined) return explainBlockedElection(status);
     // A client that connected earlier has no other way to learn this cause.
@@ -270,6 +271,13 @@ export class AgentNode implements Node, LeaderFinder {
     return expiry === undefined
       ? missingQuorum
       : `${missingQuorum}; on this node, ${expiry}`;
+  }
+
+  /** Returns the names of the running nodes that are in no cluster, as after the loss of a disk. */
+  #listEmptyNodes(): string[] {
+    return toNodeViews(this.#options.gossip.members())
+      .filter(({ status, clusterId }) => status === "alive" && clusterId === "")
+      .map(({ name }) => name);
   }
 
   #isConnected(id: string): boolean {
@@ -335,6 +343,7 @@ export class AgentNode implements Node, LeaderFinder {
     return forceElection(this.#replica, request, {
       host: this.#options.host,
       isConnected: (id) => this.#isConnected(id),
+      listEmptyNodes: () => this.#listEmptyNodes(),
     });
   }
 

@@ -5,7 +5,11 @@
 import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
 import { findSettingDifferences } from "../../shared/setting_differences.ts";
 import { describeUnsupportedLevel } from "../../../core/cluster/features/feature_levels.ts";
-import { mayHaveOnlyCopy } from "../../../core/text/elections.ts";
+import {
+  describeMissingVoters,
+  mayHaveOnlyCopy,
+  type MissingVoters,
+} from "../../../core/text/elections.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { formatDuration } from "../../../core/text/units.ts";
 import {
@@ -17,9 +21,10 @@ import {
   findWrongClocks,
   getClusterTimeMs,
 } from "../../shared/wrong_clocks.ts";
-import type {
-  ClusterSnapshot,
-  NodeSnapshot,
+import {
+  type ClusterSnapshot,
+  isVoter,
+  type NodeSnapshot,
 } from "../../shared/cluster_snapshot.ts";
 import {
   checkElection,
@@ -89,18 +94,26 @@ export function findProblems(
  * Describes the quorum, such as "2 of 3 voters reachable, 2 needed
  * (unreachable: log3)".
  */
-export function formatQuorum({ nodes }: ClusterSnapshot): string {
-  const voters = nodes.filter(({ role }) =>
-    role !== "learner" && role !== "joining"
-  );
-  const unreachable = voters.filter(({ status }) => status === undefined);
-  const reachableCount = voters.length - unreachable.length;
+export function formatQuorum(snapshot: ClusterSnapshot): string {
+  const voters = snapshot.nodes.filter(isVoter);
+  const reachableCount =
+    voters.filter(({ status }) => status !== undefined).length;
   const quorumSize = majority(voters.length);
-  const names = unreachable.map(({ name }) => name).join(", ");
-  const unreachableNote = unreachable.length === 0
-    ? ""
-    : ` (unreachable: ${names})`;
-  return `${reachableCount} of ${voters.length} voters reachable, ${quorumSize} needed${unreachableNote}`;
+  const missing = describeMissingVoters(findMissingVoters(snapshot));
+  const missingNote = missing === "" ? "" : ` (${missing})`;
+  return `${reachableCount} of ${voters.length} voters reachable, ${quorumSize} needed${missingNote}`;
+}
+
+/** Returns the voters that did not report their status. */
+export function findMissingVoters({ nodes }: ClusterSnapshot): MissingVoters {
+  const emptyNames = nodes.filter(isEmptyNode).map(({ name }) => name);
+  const names = nodes
+    .filter((node) => isVoter(node) && node.status === undefined)
+    .map(({ name }) => name);
+  return {
+    unreachable: names.filter((name) => !emptyNames.includes(name)),
+    empty: names.filter((name) => emptyNames.includes(name)),
+  };
 }
 
 /** Describes why the leader rejects writes for lack of space, if it does. */
@@ -130,19 +143,35 @@ function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
       remedy: "It joins one when the problems listed below are resolved",
     }];
   }
-  const unreachable = snapshot.nodes.filter(({ status }) =>
-    status === undefined
-  );
-  const areAllRunning = unreachable.length > 0 &&
-    unreachable.every(({ certificateError }) => certificateError !== undefined);
   return [{
     severity: "down",
     node: "",
     problem: `no leader found: ${formatQuorum(snapshot)}`,
-    remedy: areAllRunning
-      ? "All nodes are running. Replace the certificates listed below"
-      : "Start the unreachable nodes, and fix the problems listed below. If they are running, this machine may be cut off from them: run the command elsewhere. If a majority is lost for good, see `proglog repair recover --help`",
+    remedy: getQuorumRemedy(snapshot),
   }, ...checkElection(snapshot)];
+}
+
+/** Returns the remedy for a cluster without a leader. */
+function getQuorumRemedy(snapshot: ClusterSnapshot): string {
+  const silent = snapshot.nodes.filter(({ status }) => status === undefined);
+  const areAllRejected = silent.length > 0 &&
+    silent.every(({ certificateError }) => certificateError !== undefined);
+  if (areAllRejected) {
+    return "All nodes are running. Replace the certificates listed below";
+  }
+  const recovery =
+    "If a majority is lost for good, see `proglog repair recover --help`";
+  const { unreachable, empty } = findMissingVoters(snapshot);
+  if (empty.length === 0) {
+    return `Start the unreachable nodes, and fix the problems listed below. If they are running, this machine may be cut off from them: run the command elsewhere. ${recovery}`;
+  }
+  return unreachable.length === 0
+    ? `Restart ${
+      empty.join(", ")
+    } with the original data if it still exists, for example on a volume that is not mounted. ${recovery}`
+    : `Start ${
+      unreachable.join(", ")
+    }, or repair the network: a node with an empty data directory can vote only after the others have elected a leader. ${recovery}`;
 }
 
 /**
@@ -233,7 +262,9 @@ function checkNode(
     if (isEmptyNode(node)) {
       return [createWarning(
         "is running with an empty data directory, and cannot vote until a leader has admitted it",
-        "Start the other nodes with their data",
+        findMissingVoters(snapshot).unreachable.length > 0
+          ? "Start the other nodes with their data"
+          : "If its data still exists, restart it with that data",
       )];
     }
     if (snapshot.nodes.some((it) => it.name === name && isEmptyNode(it))) {

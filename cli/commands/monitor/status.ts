@@ -15,8 +15,10 @@ import { getEnv } from "../../../net/os/process.ts";
 import {
   describeFailingWrites,
   type Finding,
+  findMissingVoters,
   findProblems,
 } from "./cluster_findings.ts";
+import { describeMissingVoters } from "../../../core/text/elections.ts";
 import { checkDataFormat } from "../../options/data_directory.ts";
 import {
   featureLevelToJson,
@@ -433,8 +435,12 @@ export function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
   const upCount = faultToleranceLeft + majority(voters.length);
   const cluster = `cluster ${clusterId || "none"}`;
   const voterSummary = `${upCount} of ${voters.length} voters up`;
+  const { empty } = findMissingVoters(snapshot);
+  const emptyNote = empty.length === 0
+    ? ""
+    : `; ${describeMissingVoters({ unreachable: [], empty })}`;
   const reachability: Line = {
-    text: `${reachable} of ${voters.length} voters reachable`,
+    text: `${reachable} of ${voters.length} voters reachable${emptyNote}`,
     color: "yellow",
   };
   if (unreachableLeader !== undefined) {

@@ -255,8 +255,9 @@ function formatNodeRow(
   node: NodeSnapshot,
   { current, previous }: TopView,
 ): string[] {
-  const { name, role, status, progress, sinceMs } = node;
+  const { name, role, state, status, progress, sinceMs } = node;
   if (status === undefined) {
+    if (role === "joining" && state === "alive") return [name, role, state];
     return [name, role, "UNREACHABLE", formatDuration(sinceMs)];
   }
   const activity = computeActivity(node, current, previous);

@@ -15,6 +15,7 @@ import {
 import {
   createContactCheck,
   describeMissingQuorum,
+  findMissingVoters,
 } from "../../../core/cluster/voter_set.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
@@ -37,6 +38,8 @@ export interface ElectionContext {
   readonly host: Pick<Host, "clock" | "scheduler">;
   /** Reports whether a member is this node or has a link to it. */
   readonly isConnected: (id: NodeId) => boolean;
+  /** Returns the names of the nodes that run with an empty data directory. */
+  readonly listEmptyNodes: () => readonly string[];
 }
 
 /** Returns the cause and the remedy of the blocked election, if there is one. */
@@ -56,9 +59,10 @@ export function explainBlockedElection(
 export async function forceElection(
   replica: Replica,
   { dryRun }: { readonly dryRun: boolean },
-  { host, isConnected }: ElectionContext,
+  context: ElectionContext,
 ): Promise<Plan> {
-  const makePlan = (): Plan => planForcedElection(replica, isConnected);
+  const { host } = context;
+  const makePlan = (): Plan => planForcedElection(replica, context);
   // Nodes that have just started need a campaign to learn each other's state.
   await waitUntil(host, () => makePlan().rejection?.reason !== "not_blocked");
   const plan = makePlan();
@@ -88,12 +92,12 @@ const NOT_BLOCKED: PlanRejection = {
 
 function planForcedElection(
   replica: Replica,
-  isConnected: ElectionContext["isConnected"],
+  context: ElectionContext,
 ): Plan {
   const status = replica.status();
   const members = nameBlockingMembers(status);
   if (members === undefined) {
-    const rejection = explainRejection(replica, isConnected);
+    const rejection = explainRejection(replica, context);
     return { ...NO_EFFECT, change: "force an election", rejection };
   }
   const absent = members.absent.join(", ");
@@ -114,7 +118,7 @@ function planForcedElection(
 /** Returns the reason why this node knows of no blocked election. */
 function explainRejection(
   replica: Replica,
-  isConnected: ElectionContext["isConnected"],
+  { isConnected, listEmptyNodes }: ElectionContext,
 ): PlanRejection {
   const { id, configuration } = replica.status();
   const leaderId = findLeader(replica);
@@ -129,10 +133,23 @@ function explainRejection(
       remedy: "send the request to a voter",
     };
   }
-  const explanation = describeMissingQuorum(configuration, isConnected);
+  const emptyNames = listEmptyNodes();
+  const explanation = describeMissingQuorum(
+    configuration,
+    isConnected,
+    emptyNames,
+  );
   if (explanation === undefined) return NOT_BLOCKED;
+  const { unreachable, empty } = findMissingVoters(
+    configuration,
+    isConnected,
+    emptyNames,
+  );
+  const action = unreachable.length > 0
+    ? `start ${unreachable.join(", ")}`
+    : `restart ${empty.join(", ")} with the original data`;
   const remedy =
-    "start them, or use `proglog repair recover` if their disks are lost";
+    `${action}, or use \`proglog repair recover\` if a majority of the disks is lost`;
   return { reason: "no_quorum", explanation, remedy };
 }
 

@@ -1,6 +1,7 @@
 /** Tests the findings about nodes that have lost or saved entries. */
 import assert from "node:assert/strict";
 import { findProblems } from "../../../../cli/commands/monitor/cluster_findings.ts";
+import { formatHeadlines } from "../../../../cli/commands/monitor/status.ts";
 import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { create } from "../../../../net/rpc/protobuf.ts";
 
@@ -164,4 +165,45 @@ Deno.test("findProblems() gives the end of the drain as the remedy for a drained
     "is out of service: the node is drained. Run `proglog cluster drain n1 --end` to resume",
   );
   assert.match(find("the agent is stopping"), /stopping\. Start it again/);
+});
+
+Deno.test("findProblems() says that a voter with an empty data directory cannot vote", () => {
+  const status = create(GetStatusResponseSchema, { diskFreeBytes: 10n ** 12n });
+  for (const emptyStatus of [undefined, status]) {
+    const nodes = [
+      { name: "n1", role: "voter", state: "failed", sinceMs: 0 },
+      { name: "n2", role: "voter", state: "alive", status },
+      { name: "n3", role: "voter", state: "unknown" },
+      { name: "n3", role: "joining", state: "alive", status: emptyStatus },
+    ];
+    const [{ problem, remedy }] = findProblems({ nodes } as never, 0);
+    assert.equal(
+      problem,
+      "no leader found: 1 of 3 voters reachable, 2 needed (unreachable: n1; cannot vote with an empty data directory: n3)",
+    );
+    assert.match(remedy, /^Start n1, /);
+    assert.equal(
+      formatHeadlines({ nodes } as never)[1].text,
+      "NO LEADER FOUND, 1 of 3 voters reachable; cannot vote with an empty data directory: n3",
+    );
+  }
+});
+
+Deno.test("findProblems() does not advise starting a node if all absent voters run with empty data directories", () => {
+  const status = create(GetStatusResponseSchema, { diskFreeBytes: 10n ** 12n });
+  const nodes = [
+    { name: "n1", role: "voter", state: "alive", status },
+    ...["n2", "n3"].flatMap((name) => [
+      { name, role: "voter", state: "unknown" },
+      { name, role: "joining", state: "alive" },
+    ]),
+  ];
+  const findings = findProblems({ nodes } as never, 0);
+  assert.match(
+    findings[0].remedy,
+    /^Restart n2, n3 with the original data .*proglog repair recover/,
+  );
+  for (const { problem, remedy } of findings) {
+    assert.doesNotMatch(`${problem} ${remedy}`, /unreachable|Start /);
+  }
 });

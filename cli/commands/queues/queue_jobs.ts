@@ -4,6 +4,7 @@ import {
   findCopyEvent,
   isRestored,
 } from "../../../core/cluster/logs/restore_origin.ts";
+import { formatClockHint } from "../../../core/text/due_times.ts";
 import {
   formatDuration,
   formatElapsed,
@@ -58,7 +59,7 @@ export function formatJobTable(
     ID: escapeInvisible(job.id ?? ""),
     STATE: job.isCanceled ? "canceled" : job.state,
     FAILURES: `${job.attempts}`,
-    WHEN: formatJobTime(job, nowMs, logs),
+    WHEN: formatJobTime(job, nowMs, logs) + formatDueHint(job, nowMs),
     WORKER: escapeInvisible(job.worker ?? ""),
     // The offset of a foreign job belongs to another job, so only --letter selects it.
     "--letter": job.isForeign ? `${job.letter ?? ""}` : "",
@@ -122,6 +123,12 @@ function formatJobTime(
   return isDue && state !== "dead"
     ? `due for ${formatDuration(Math.max(0, elapsedMs))}`
     : `${event} ${formatElapsed(elapsedMs)}`;
+}
+
+/** Returns the hint at a wrong clock if the job's due time contradicts its state. */
+function formatDueHint({ state, dueMs }: JobInfo, nowMs: number): string {
+  if (dueMs === undefined) return "";
+  return formatClockHint(state, dueMs - nowMs);
 }
 
 function formatPreview(job: JobInfo): string {
@@ -252,7 +259,11 @@ export function formatJobDetails(
       line,
       n,
     ): [string, string] => [n === 0 ? "stack" : "", line]),
-    ["due", dueMs !== undefined && formatDue(dueMs, formatTime)],
+    [
+      "due",
+      dueMs !== undefined &&
+      formatDue(dueMs, formatTime) + formatDueHint(job, nowMs),
+    ],
     [
       event,
       appendTimeMs > 0 &&

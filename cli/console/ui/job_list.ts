@@ -6,6 +6,7 @@ import {
   findCopyEvent,
   isRestored,
 } from "../../../core/cluster/logs/restore_origin.ts";
+import { formatClockHint } from "../../../core/text/due_times.ts";
 import { formatElapsed } from "../../../core/text/units.ts";
 import { useEffect, useState } from "preact/hooks";
 import { describePartition } from "../../../core/text/vocabulary.ts";
@@ -248,8 +249,13 @@ export function describeJob(
   } else if (finishedMs > 0) timeText = `finished ${formatAge(finishedMs)}`;
   else if (dueMs > nowMs) timeText = `due in ${formatDuration(dueMs - nowMs)}`;
   else if (isDue) timeText = `due for ${age}`;
+  const hint = dueMs > 0
+    ? formatClockHint(formatJobState(job), dueMs - nowMs)
+    : "";
   return [
-    timeText,
+    timeText + hint,
+    // A delayed job also becomes overdue while the page cannot refresh its state.
+    hint !== "" && dueMs < nowMs && "or an outdated state",
     job.log !== "" && `in ${describePartition(locate(job.log))}`,
     attempts > 0 && `failed ${pluralize(attempts, "time")}`,
     earlierAttempts > 0 && `${earlierAttempts} before it was retried`,

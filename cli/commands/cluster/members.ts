@@ -3,6 +3,7 @@
  * have left or failed. `proglog cluster servers` lists the servers of the cluster
  * and marks the leader.
  */
+import { SECOND_MS } from "../../../core/timing/time.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { formatDuration } from "../../../core/text/units.ts";
 import type { AnyCommand } from "../../options/commander.ts";
@@ -81,16 +82,24 @@ function membersToJson(members: Members) {
   };
 }
 
+/**
+ * Describes the state of a member. The node that responds counts `sinceMs` from the time
+ * at which it learned of the state, so less than a second says nothing.
+ */
+function describeState(status: string, sinceMs: number): string {
+  const state = status === "failed" ? "unreachable" : status;
+  return sinceMs < SECOND_MS
+    ? state
+    : `${state} for at least ${formatDuration(sinceMs)}`;
+}
+
 function formatMembersTable(members: Members): string[] {
   const rows = members.map(({ name, address, status, sinceMs, tags }) => [
     name,
     address,
     // A plain Serf agent has no RPC address.
     tags["rpc_addr"] ?? "-",
-    // The node that responds counts from the time at which it learned of the state.
-    `${status === "failed" ? "unreachable" : status} for at least ${
-      formatDuration(Number(sinceMs))
-    }`,
+    describeState(status, Number(sinceMs)),
   ]);
   return formatTable([["NODE", "GOSSIP", "RPC", "STATE"], ...rows], {
     width: outputWidth(),

@@ -12,6 +12,7 @@ import {
 } from "../../../core/text/elections.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { formatDuration } from "../../../core/text/units.ts";
+import { SECOND_MS } from "../../../core/timing/time.ts";
 import {
   checkNodeStatus,
   findFullFollowers,
@@ -280,11 +281,8 @@ function checkNode(
     )];
   }
   if (status === undefined) {
-    const stateNote = node.state === "failed" || node.state === "left"
-      ? ` (${node.state === "left" ? "left for" : "silent for over"} ${
-        formatDuration(node.sinceMs)
-      })`
-      : "";
+    const downtime = describeDowntime(node);
+    const stateNote = downtime === undefined ? "" : ` (${downtime})`;
     // The node may have been downgraded below the cluster's feature level. It
     // then exits before it can announce its version, so name the minimum.
     const versionNote = featureLevel !== undefined && featureLevel.level > 1
@@ -324,6 +322,24 @@ function checkNode(
     ));
   }
   return findings;
+}
+
+/** Describes how long a node has been down, such as "left for 5 s", if gossip knows that. */
+export function describeDowntime(node: NodeSnapshot): string | undefined {
+  const duration = formatDowntime(node);
+  if (node.state === "left") return duration ? `left for ${duration}` : "left";
+  return duration && `silent for over ${duration}`;
+}
+
+/**
+ * Formats the time since gossip declared a node down. Returns undefined if it has not,
+ * or in the first second: the node may have been silent for much longer.
+ */
+export function formatDowntime(
+  { state, sinceMs }: NodeSnapshot,
+): string | undefined {
+  const isDown = state === "failed" || state === "left";
+  return isDown && sinceMs >= SECOND_MS ? formatDuration(sinceMs) : undefined;
 }
 
 /** Reports whether a node of the same name responds at a member's address, and can replace it. */

@@ -13,6 +13,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import {
+  describeDowntime,
   describeFailingWrites,
   type Finding,
   findMissingVoters,
@@ -482,24 +483,19 @@ export function formatHeadlines(snapshot: ClusterSnapshot): Line[] {
 
 /** Formats a row of the node table. Only gossip knows since when a node is down. */
 function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
-  const { name, address, role, state, sinceMs, status } = node;
+  const { name, address, role, state, status } = node;
   const identity = [name, address, role];
   if (node.certificateError !== undefined) {
     return [...identity, "BAD CERT", "?", "?", "rejected", "?"];
   }
   if (status === undefined) {
-    const downtime = state === "alive" || state === "unknown"
-      ? "?"
-      : `${state === "left" ? "left for" : "silent for over"} ${
-        formatDuration(sinceMs)
-      }`;
     return [
       ...identity,
       role === "joining" && state === "alive" ? state : "UNREACHABLE",
       "?",
       "?",
       "?",
-      downtime,
+      describeDowntime(node) ?? "?",
     ];
   }
   const expiryMs = getChainExpiryMs(status);

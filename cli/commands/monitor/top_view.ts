@@ -9,6 +9,7 @@ import type { TerminalSize } from "../../../net/os/terminal.ts";
 import {
   type Finding,
   findProblems,
+  formatDowntime,
   formatQuorum,
 } from "./cluster_findings.ts";
 import {
@@ -255,10 +256,10 @@ function formatNodeRow(
   node: NodeSnapshot,
   { current, previous }: TopView,
 ): string[] {
-  const { name, role, state, status, progress, sinceMs } = node;
+  const { name, role, state, status, progress } = node;
   if (status === undefined) {
     if (role === "joining" && state === "alive") return [name, role, state];
-    return [name, role, "UNREACHABLE", formatDuration(sinceMs)];
+    return [name, role, "UNREACHABLE", formatDowntime(node) ?? ""];
   }
   const activity = computeActivity(node, current, previous);
   const lag = progress === undefined

@@ -77,6 +77,6 @@ Deno.test("gossip keys use - reads the key from stdin", () =>
 
 Deno.test("members shows a lower bound, and drain --end claims only the end of the drain", () =>
   withSecureCluster(async ({ expect }) => {
-    await expect("cluster members", /alive for at least \d/);
+    await expect("cluster members", /alive( for at least [1-9].*)?$/m);
     await expect("cluster drain --end", / is no longer drained$/m);
   }));

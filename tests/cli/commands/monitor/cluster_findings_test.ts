@@ -207,3 +207,21 @@ Deno.test("findProblems() does not advise starting a node if all absent voters r
     assert.doesNotMatch(`${problem} ${remedy}`, /unreachable|Start /);
   }
 });
+
+Deno.test("findProblems() omits a downtime of less than a second", () => {
+  const describe = (state: string, sinceMs: number): string => {
+    const nodes = [{
+      name: "n1",
+      address: "a:1",
+      role: "voter",
+      state,
+      sinceMs,
+    }];
+    return findProblems({ nodes, leader: "n2" } as never, 0)[0].problem;
+  };
+  assert.equal(describe("failed", 999), "is unreachable at a:1");
+  assert.equal(describe("left", 999), "is unreachable at a:1 (left)");
+  assert.equal(describe("alive", 60_000), "is unreachable at a:1");
+  assert.match(describe("failed", 2_000), /\(silent for over 2 s\)$/);
+  assert.match(describe("left", 2_000), /\(left for 2 s\)$/);
+});

@@ -186,3 +186,18 @@ Deno.test("renderTop() lists a wiped node once", () => {
   const rows = render({ ...VIEW, current }).match(/^log2 +\w+/gm);
   assert.deepEqual(rows?.map((row) => row.split(/ +/)[1]), ["joining"]);
 });
+
+Deno.test("renderTop() shows no downtime that is unknown or less than a second", () => {
+  const renderRow = (state: string, sinceMs: number): string => {
+    const nodes = [node("log1", [0, 0, 0]), {
+      ...node("log2", "dead"),
+      state,
+      sinceMs,
+    }];
+    return render({ ...VIEW, current: sample(2 * SECOND_MS, nodes, []) })
+      .match(/^log2 +voter.*/m)[0].trimEnd();
+  };
+  assert.match(renderRow("failed", 500), /UNREACHABLE$/);
+  assert.match(renderRow("alive", 60_000), /UNREACHABLE$/);
+  assert.match(renderRow("failed", 5_000), /UNREACHABLE +5 s$/);
+});

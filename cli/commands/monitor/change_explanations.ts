@@ -1,6 +1,6 @@
 /**
- * Finds the requests in the nodes' log events that delete something, move a reader, set a
- * schedule or withdraw access.
+ * Finds the requests in the nodes' log events that delete or rename something, set retention
+ * or a schedule, move a reader, pause a queue or withdraw access.
  */
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import {
@@ -54,6 +54,23 @@ const GROUP_CHANGES: Readonly<Record<string, Describer>> = {
   "ShareGroups.AlterOffsets": ({ groupId }) =>
     `a reset ran on share group ${groupId}`,
 };
+
+/** The describers of renames, of changes of retention, and of pauses, by method. */
+const SETTING_CHANGES: Readonly<Record<string, Describer>> = {
+  "Logs.Rename": ({ name, newName }) =>
+    `topic ${name} was renamed to ${newName}`,
+  "Logs.Alter": (fields) => describeRetention(fields, readLogLimits(fields)),
+  "Topics.Configure": (fields) =>
+    describeRetention(fields, readTopicLimits(fields)),
+  "Queues.PauseQueue": (fields) => `${describeQueue(fields)} was paused`,
+  "Queues.ResumeQueue": (fields) => `${describeQueue(fields)} was resumed`,
+};
+
+/** The values that a request gives the retention limits. It keeps an undefined one. */
+interface RetentionChange {
+  readonly ms: string | undefined;
+  readonly bytes: string | undefined;
+}
 
 /** The effect of each method that changes a cursor or a queue in one partition. */
 const CURSOR_CHANGES: Readonly<Record<string, string>> = {
@@ -159,19 +176,15 @@ export function explainTrims(
     trims,
     (event) => `${describeTrimmed(event)} by ${event.fields["subject"]}`,
   );
-  return Array.from(repetitions.values(), (calls) => {
-    const requests = omitConfirmations(calls);
-    const last = requests.at(-1)!;
-    // The audit line does not say whether the trim removed any record.
-    const explanation = attribute(
-      last,
-      `a trim ran on ${describeTrimmed(last)}`,
-    );
-    if (requests.length === 1) return explanation;
-    const cause =
-      `${explanation.cause}, the last of ${requests.length} such requests`;
-    return { ...explanation, cause };
-  });
+  // The audit line does not say whether the trim removed any record.
+  return Array.from(
+    repetitions.values(),
+    (calls) =>
+      attributeLast(
+        omitConfirmations(calls),
+        `a trim ran on ${describeTrimmed(calls[0]!)}`,
+      ),
+  );
 }
 
 /** Returns the first call of each command, which sends the same trim to every node. */
@@ -222,6 +235,94 @@ function describeTrimmed({ fields }: TimelineEvent): string {
   return topic === undefined
     ? describePartition(parsePartition(getLogName(fields)))
     : `topic ${topic}`;
+}
+
+/** Returns an explanation for each rename, change of retention, pause and resumption. */
+export function explainSettingChanges(
+  events: readonly TimelineEvent[],
+): Explanation[] {
+  return explainCalls(events, SETTING_CHANGES);
+}
+
+/** Describes a change of retention with the keys of topic settings, if a limit was set. */
+function describeRetention(
+  { name }: Fields,
+  change: RetentionChange,
+): string | undefined {
+  const limits = Object.entries(change)
+    .filter(([, value]) => value !== undefined)
+    .map(([unit, value]) => `retention.${unit}=${value}`);
+  if (limits.length === 0) return undefined;
+  const target = describePartition(parsePartition(String(name || DEFAULT_LOG)));
+  return `the retention of ${target} was set (${limits.join(", ")})`;
+}
+
+/** Returns the limits in the audit line of `Logs.Alter`. */
+function readLogLimits(
+  { settings = {}, defaultMs, defaultBytes }: Fields,
+): RetentionChange {
+  const { retentionMs, retentionBytes } = settings as Readonly<
+    Record<string, string | undefined>
+  >;
+  // No limit is 0 in this request, and -1 in the settings of a topic.
+  const convert = (limit: string | undefined): string | undefined =>
+    limit === "0" ? "-1" : limit;
+  return {
+    ms: defaultMs ? "default" : convert(retentionMs),
+    bytes: defaultBytes ? "default" : convert(retentionBytes),
+  };
+}
+
+/** Returns the limits in the audit line of `Topics.Configure`. */
+function readTopicLimits({ changes = [], replace }: Fields): RetentionChange {
+  const read = (key: string): string | undefined => {
+    const change = (changes as readonly Fields[]).findLast((it) =>
+      it["key"] === key
+    );
+    if (change === undefined) return replace ? "default" : undefined;
+    return change["operation"] === "CONFIG_OPERATION_DELETE"
+      ? "default"
+      : String(change["value"]);
+  };
+  return { ms: read("retention.ms"), bytes: read("retention.bytes") };
+}
+
+/**
+ * Returns an explanation for each user's last discard in a queue. Earlier ones are only
+ * counted, because an application sends the same request whenever it cancels a job. It
+ * omits the discards before `fromMs`.
+ */
+export function explainDiscards(
+  events: readonly TimelineEvent[],
+  fromMs: number,
+): Explanation[] {
+  const repetitions = Map.groupBy(
+    findCalls(events, ["Queues.DiscardJobs"]).filter(({ timeMs }) =>
+      timeMs >= fromMs
+    ),
+    ({ fields }) => `${describeQueue(fields)} by ${fields["subject"]}`,
+  );
+  // The audit line does not say whether the request changed any job.
+  return Array.from(
+    repetitions.values(),
+    (calls) =>
+      attributeLast(
+        calls,
+        `a discard of jobs ran on ${describeQueue(calls[0]!.fields)}`,
+      ),
+  );
+}
+
+/** Returns the queue that a request names, with its partition unless that is 0. */
+function describeQueue(fields: Fields): string {
+  const name = fields["queue"] || QUEUE_NAME_DEFAULT;
+  const { topic, partition } = parsePartition(
+    String(fields["topic"] || getLogName(fields)),
+  );
+  const queue = name === QUEUE_NAME_DEFAULT
+    ? `queue ${topic}`
+    : `queue ${name} of topic ${topic}`;
+  return partition === 0 ? queue : `${queue} (partition ${partition})`;
 }
 
 /** Returns an explanation for each new, changed or deleted schedule, which names the user. */
@@ -305,4 +406,16 @@ function attribute(event: TimelineEvent, incident: string): Explanation {
   const origin = forwarded ? "through another node" : `from ${address}`;
   const cause = `${subject} requested it ${origin}`;
   return { timeMs: event.timeMs, incident, cause, evidence: [event] };
+}
+
+/** Attributes an incident to the last of several requests, and counts them. */
+function attributeLast(
+  requests: readonly TimelineEvent[],
+  incident: string,
+): Explanation {
+  const explanation = attribute(requests.at(-1)!, incident);
+  if (requests.length === 1) return explanation;
+  const cause =
+    `${explanation.cause}, the last of ${requests.length} such requests`;
+  return { ...explanation, cause };
 }

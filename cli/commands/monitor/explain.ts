@@ -23,8 +23,10 @@ import { parseDurationMs } from "../../text/units.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { formatLocalTime } from "../../text/times.ts";
 import {
+  explainDiscards,
   explainReaderChanges,
   explainSchedules,
+  explainSettingChanges,
   explainTrims,
   explainWithdrawals,
 } from "./change_explanations.ts";
@@ -105,6 +107,8 @@ async function buildReport(
       ...explain(timeline).filter(isRecent),
       ...explainTrims(timeline.events, fromMs),
       ...explainReaderChanges(timeline.events).filter(isRecent),
+      ...explainDiscards(timeline.events, fromMs),
+      ...explainSettingChanges(timeline.events).filter(isRecent),
       ...explainSchedules(timeline.events).filter(isRecent),
       ...explainWithdrawals(timeline.events).filter(isRecent),
       ...explainPossibleLoss(snapshot, nowMs),

@@ -158,3 +158,50 @@ Deno.test("the audit log marks a forwarded request", () => {
   }
   assert.deepEqual(lines.map((line) => line.forwarded), [undefined, true]);
 });
+
+Deno.test("doctor history lists changes of retention, renames, pauses and discards", () =>
+  withSecureCluster(async ({ expect }) => {
+    for (const topic of ["old", "short", "kept", "tasks"]) {
+      await expect(`topics create ${topic}`, /created/);
+    }
+    await expect("topics rename old new", /renamed/);
+    await expect("topics set short --retention-age 1s --yes", /short/);
+    await expect("topics set short --unset retention.ms --yes", /short/);
+    await expect("logs set new --retention-bytes 1000000 --yes", /new/);
+    await expect("topics set kept --retention-age 1s --dry-run", /kept/);
+    await expect("topics set kept --label team=a --yes", /kept/);
+    await expect(
+      "topics set kept --config max.message.bytes=9000 --yes",
+      /kept/,
+    );
+    for (const id of ["a", "b"]) {
+      await expect(`produce -t tasks --job-id ${id} ${id}`, /./);
+    }
+    await expect("queues set tasks --max-attempts 3", /./);
+    await expect("queues pause tasks", /paused/);
+    await expect("queues discard tasks --id a --yes", /discarded/);
+    await expect("queues discard tasks --id b --yes", /discarded/);
+    await expect("queues resume tasks", /resumed/);
+    const history = await expect("doctor history", /because root/);
+    for (
+      const incident of [
+        "topic old was renamed to new",
+        "the retention of topic short was set (retention.ms=1000)",
+        "the retention of topic short was set (retention.ms=default)",
+        "the retention of topic new was set (retention.bytes=1000000)",
+        "queue tasks was paused",
+        "queue tasks was resumed",
+      ]
+    ) {
+      assert.equal(
+        history.split(incident).length,
+        2,
+        `${incident}\n${history}`,
+      );
+    }
+    assert.match(
+      history,
+      /a discard of jobs ran on queue tasks\n +because root .*, the last of 2 such requests/,
+    );
+    assert.doesNotMatch(history, /kept/);
+  }));

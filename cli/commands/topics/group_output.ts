@@ -187,11 +187,20 @@ function formatTotalLag(group: GroupInfo): string {
   if (unknownCount > 0 && lag.records + lag.lostRecords === 0) {
     return `unknown: ${formatPartitionCount(unknownCount)} without a commit`;
   }
+  const aheadCount = group.topics.flatMap(({ partitions }) => partitions)
+    .filter(({ committedOffset = 0, nextOffset }) =>
+      committedOffset > nextOffset
+    )
+    .length;
   return [
     formatRecordCount(lag.records),
     lag.records > 0 && `about ${formatSize(lag.bytes)}`,
     lag.records > 0 && `${formatLagAge(lag)} behind`,
     lag.lostRecords > 0 && `${lag.lostRecords} lost`,
+    aheadCount > 0 &&
+    `but beyond the end of ${
+      formatPartitionCount(aheadCount)
+    }, so it may skip records; see \`proglog groups reset\``,
     unknownCount > 0 &&
     `not counting ${formatPartitionCount(unknownCount)} without a commit`,
   ].filter((part) => part !== false).join(", ");

@@ -160,6 +160,7 @@ export class RaftGroup {
       leaderTerm: this.leaderTerm,
       nodeBudget: this.nodeBudget,
       store: generationStore(options.replica),
+      hasLostHistory: () => this.transactions.recoveryFence.isDue,
       consumerTiming: (groupId) =>
         readGroupSettings(this.replica, groupId).consumerTiming,
       allowsSharedLists: () =>

@@ -87,6 +87,8 @@ export interface CoordinatorOptions extends GroupHost, ShareMembersOptions {
   readonly warn?:
     | ((message: string, fields: { group: string }) => void)
     | undefined;
+  /** Reports whether history may have been lost since the stored members joined. */
+  readonly hasLostHistory?: () => boolean;
   /** Returns the timing of a group of the consumer protocol. The default is `CONSUMER_TIMING`. */
   readonly consumerTiming?: (groupId: string) => ConsumerTiming;
 }
@@ -130,6 +132,12 @@ export class Coordinator {
   #leaderTerm: AbortSignal | undefined;
   /** Whether some stored groups with members may not be active yet. */
   #isActivating = false;
+  /**
+   * Whether the stored members are removed when their group is activated. After a loss of
+   * history, a member's position may be among offsets that new records will reuse. It must
+   * not commit that position, but join again and resume from the last commit.
+   */
+  #removesStoredMembers = false;
   #nextTicket = 0;
   #cancelLoadRetry: (() => void) | undefined;
   #isClosed = false;
@@ -364,6 +372,7 @@ export class Coordinator {
     this.#leaderTerm = confirmed;
     confirmed.addEventListener("abort", () => this.#unload(), { once: true });
     this.#isActivating = true;
+    this.#removesStoredMembers = this.#options.hasLostHistory?.() ?? false;
     void this.#options.timeSlicer.run(this.#activateAll(confirmed));
     return true;
   }
@@ -383,7 +392,13 @@ export class Coordinator {
     if (this.#isActivating && !this.#groups.has(groupId)) {
       const stored = this.#options.store.get(groupId);
       if (stored?.generation?.members.length) {
-        this.#flush(this.#activate(groupId, stored.owner));
+        const group = this.#activate(groupId, stored.owner);
+        if (this.#removesStoredMembers) {
+          const identities = stored.generation.members
+            .map(({ id, instanceId }) => ({ memberId: id, instanceId }));
+          group.machine.leave(identities, this.#nowMs);
+        }
+        this.#flush(group);
       }
     }
     return this.#groups.get(groupId);

@@ -5,6 +5,7 @@ import { createFenceRequest } from "../../../../core/cluster/transactions/fence_
 import { LOG_LABELS_MAX } from "../../../../core/limits.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { INIT_PRODUCER_ID } from "../../../../net/protocol/kafka/messages/records.ts";
+import { saveGeneration } from "../../../../net/service/kafka/consumer_groups/group_store.ts";
 import { TransactionExpiry } from "../../../../net/service/kafka/transactions/expiry.ts";
 import { blackOut } from "../../../core/replica/support/last_entry.ts";
 import { createTestCall } from "../../../support/test_service.ts";
@@ -88,6 +89,53 @@ testBroker(
     assert.deepEqual(await read(next), ["0 kept", "1 kept", "2 new"]);
   },
 );
+
+for (const hasLostHistory of [false, true]) {
+  testBroker(
+    `a new leader ${
+      hasLostHistory ? "removes" : "keeps"
+    } the members of a group ${
+      hasLostHistory ? "after" : "without"
+    } a loss of history`,
+    async (broker) => {
+      const member = {
+        id: "m",
+        clientId: "",
+        clientHost: "",
+        sessionTimeoutMs: 60_000,
+        rebalanceTimeoutMs: 60_000,
+        metadata: new Uint8Array(),
+        assignment: new Uint8Array(),
+      };
+      const generation = {
+        id: 1,
+        protocolType: "consumer",
+        protocolName: "range",
+        leaderId: "m",
+        members: [member],
+      };
+      await broker.settled(
+        saveGeneration(broker.group, { groupId: "g", owner: "", generation }),
+      );
+      if (hasLostHistory) await requestFence(broker);
+      const { broker: next } = await failOver(broker);
+      await next.settled(next.group.leaderTerm.confirm());
+      assert.equal(
+        next.group.coordinator.checkCommit("g", {
+          generationId: 1,
+          memberId: "m",
+        }),
+        hasLostHistory ? "unknown_member" : undefined,
+      );
+      await next.world.time.run(500);
+      assert.equal(
+        next.node.replica.sections.consumerGroups.get("g").generation.members
+          .length,
+        hasLostHistory ? 0 : 1,
+      );
+    },
+  );
+}
 
 testBroker("RecoveryFence aborts a batch that is in flight", async (broker) => {
   delayBatches(broker);

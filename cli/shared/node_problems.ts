@@ -445,7 +445,10 @@ export function* checkNodeStorage(
   }
   if (storage.error !== "") yield describePackingError(storage);
   if (Number(storage.damagedPackCount) > 0) yield describeDamage(storage);
-  yield* checkBackup(storage);
+  const failingFollowers = nodes.flatMap(({ status }) =>
+    status?.storage?.accessError ? status.nodeName : []
+  );
+  yield* checkBackup(storage, failingFollowers);
   const rate = Number(storage.throttleBytesPerSecond);
   if (rate > 0) {
     yield {
@@ -511,7 +514,10 @@ function describeDamage(storage: StorageStatus): NodeProblem {
   };
 }
 
-function* checkBackup(storage: StorageStatus): Iterable<NodeProblem> {
+function* checkBackup(
+  storage: StorageStatus,
+  failingFollowers: readonly string[],
+): Iterable<NodeProblem> {
   const { backup } = storage;
   if (backup === undefined) return;
   const lagMs = Number(backup.lagMs);
@@ -526,7 +532,9 @@ function* checkBackup(storage: StorageStatus): Iterable<NodeProblem> {
       summary: backup.problem === "archive_held"
         ? "keeps expired objects in the archive"
         : `cannot use the archive${lagNote}`,
-      detail: backup.error,
+      detail: failingFollowers.length === 0
+        ? backup.error
+        : `${backup.error} (also failing on ${failingFollowers.join(", ")})`,
     };
   } else if (isBackupLate(storage)) {
     yield {

@@ -194,6 +194,7 @@ Deno.test("findProblems() reports an outage of the archive once", () => {
   const { findings, header } = judge(leader, FOLLOWER, FOLLOWER);
   assert.deepEqual(findings.map(({ node }) => node), ["a"]);
   assert.equal(header.text, "a: cannot use the archive");
+  assert.match(findings[0].problem, /timed out \(also failing on b, c\)/);
 });
 
 Deno.test("summarizeHealth() warns about a stuck queue", () => {

@@ -106,9 +106,7 @@ export class ArchiveManager {
     this.#parts.packs.reportDamage(
       report.problems.map(({ key }) => getObjectName(key)),
     );
-    this.#tasks?.reportDamage(
-      report.problems.flatMap(({ kind, key }) => kind === "damaged" ? key : []),
-    );
+    this.#tasks?.reportProblems(report.problems);
     if (denial === undefined) return report;
     const { message } = denial;
     return {

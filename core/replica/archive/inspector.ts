@@ -12,6 +12,7 @@ import {
 import { explainDamage } from "../../archive/restore_errors.ts";
 import { planRestore } from "../../archive/restore_plan.ts";
 import { type Survey, Surveyor } from "../../archive/survey.ts";
+import type { ArchiveProblem } from "../../archive/types.ts";
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { ProglogError } from "../../errors.ts";
@@ -85,7 +86,7 @@ export class Inspector {
   };
   #belief: Belief | undefined;
   #hasFailed = false;
-  /** Whether damage has been reported since the last survey began. */
+  /** Whether a problem has been reported since the last survey began. */
   #hasReport = false;
   #stepCount = 0;
   /** The monotonic time at which the last survey ended, and its duration. */
@@ -164,9 +165,12 @@ export class Inspector {
       sweeper.isDue || idleMs >= Math.min(intervalMs, sweeper.intervalMs);
   }
 
-  /** Has the next inspection, which becomes due, read an object that may be damaged. */
-  reportDamage(key: string): void {
-    this.#surveyor.markSuspect(key);
+  /**
+   * Makes an inspection due for a problem that a check has found. The inspection reads
+   * a damaged object again; its listing shows the other kinds of problem.
+   */
+  reportProblem({ kind, key }: ArchiveProblem): void {
+    if (kind === "damaged") this.#surveyor.markSuspect(key);
     this.#hasReport = true;
   }
 

@@ -3,7 +3,7 @@
  * term. They run beside each other and beside the packer, and nothing else waits for
  * them.
  */
-import type { ArchiveStatus } from "../../archive/types.ts";
+import type { ArchiveProblem, ArchiveStatus } from "../../archive/types.ts";
 import { SECOND_MS } from "../../timing/time.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import type { PackManager } from "../packs/pack_manager.ts";
@@ -127,9 +127,9 @@ export class LeaderTasks {
     return this.#parts.term.isCurrent;
   }
 
-  /** Has an inspection confirm and repair the damage of some objects. */
-  reportDamage(keys: readonly string[]): void {
-    for (const key of keys) this.#inspector.reportDamage(key);
+  /** Has an inspection confirm and repair the problems that a check has found. */
+  reportProblems(problems: readonly ArchiveProblem[]): void {
+    for (const problem of problems) this.#inspector.reportProblem(problem);
     this.#inspectionTask.wake();
   }
 

@@ -81,6 +81,33 @@ for (const folder of ["tail", "bases"]) {
   });
 }
 
+for (const fault of ["removed", "removed with its receipt"] as const) {
+  Deno.test(`the leader replaces a tail object that is ${fault} as soon as a check reports it`, async () => {
+    await using cluster = await ArchiveWorld.create(["a"]);
+    const { bucket, time } = cluster;
+    await cluster.produce(15);
+    const { replica } = await cluster.backUp();
+    await time.run(3_000);
+    // The second round starts right after an inspection, long before the next one.
+    for (const timeoutMs of [3_000, 500]) {
+      const [key = ""] = cluster.findObjects("value-10-");
+      FAULTS[fault](bucket.objects, key);
+      const { problems } = await time.settled(
+        replica.verifyArchive({ ...cluster.verifyOptions, deep: false }),
+      );
+      assert.deepEqual(problems.map(({ kind }) => kind), [
+        fault === "removed" ? "missing" : "incomplete",
+      ]);
+      await time.until(
+        () => cluster.findObjects("value-10-").length > 0,
+        timeoutMs,
+      );
+      await time.run(300);
+    }
+    assert.deepEqual((await cluster.verify()).problems, []);
+  });
+}
+
 Deno.test("a check finds damage in the archived copy of the leader's manifest, and the leader replaces it", async () => {
   await using cluster = await ArchiveWorld.create(["a"], { archiveKeepMs: 0 });
   await cluster.produce(60);

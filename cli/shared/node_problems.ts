@@ -7,6 +7,10 @@ import { quoteName } from "../../core/names.ts";
 import { majority } from "../../core/raft/quorum.ts";
 import { DAY_MS } from "../../core/timing/time.ts";
 import { parseFullFollowers } from "../../core/text/full_disks.ts";
+import {
+  parseStopReason,
+  type StopReason,
+} from "../../core/text/stopped_replicas.ts";
 import { formatDuration, formatSize } from "../../core/text/units.ts";
 import type { GetStatusResponse } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import type { Json } from "./message_json.ts";
@@ -177,7 +181,7 @@ export function countSpareVoters(voters: readonly Voter[]): number {
   const writable = voters.filter(({ status, certificateError }) =>
     status === undefined
       ? certificateError && certificateError.kind !== "server_certificate"
-      : !hasFullDisk(status)
+      : !isUnwritable(status)
   );
   return writable.length - majority(voters.length);
 }
@@ -189,10 +193,23 @@ export function isDrained(
   return failedChecks.some(({ name }) => name === "not_draining");
 }
 
-/** Reports whether a node's own disk is too full for it to accept appends. */
-export function hasFullDisk(status: Pick<Status, "failedChecks">): boolean {
+/** Reports whether a node rejects appends because of its own state, not that of its followers. */
+export function isUnwritable(status: Pick<Status, "failedChecks">): boolean {
   return status.failedChecks.some(({ name }) => name === "disk_writable") &&
     findFullFollowers(status) === undefined;
+}
+
+/** Reports whether a node's own disk is too full for it to accept appends. */
+export function hasFullDisk(status: Pick<Status, "failedChecks">): boolean {
+  return isUnwritable(status) && findStopReason(status) === undefined;
+}
+
+/** Returns the reason why a node rejects appends, if it is not a lack of space. */
+export function findStopReason(
+  { failedChecks }: Pick<Status, "failedChecks">,
+): StopReason | undefined {
+  const check = failedChecks.find(({ name }) => name === "disk_writable");
+  return check && parseStopReason(check.problem);
 }
 
 /** Returns the names of the followers whose full disks make a leader reject appends. */

@@ -5,6 +5,7 @@
  */
 import type { CommandResult } from "../cluster/replicated_state.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
+import { STOP_PREFIXES } from "../text/stopped_replicas.ts";
 import type { NodeId } from "../raft/configuration.ts";
 
 /**
@@ -45,7 +46,7 @@ export function rejectedError(
  * stopping.
  */
 export function stoppingError(): ProglogError {
-  return new ProglogError("unavailable", "The agent is stopping", {
+  return new ProglogError("unavailable", STOP_PREFIXES.stopping, {
     outcome: "not_done",
   });
 }
@@ -54,7 +55,7 @@ export function stoppingError(): ProglogError {
 export function replicaFailedError(cause: Error): ProglogError {
   return new ProglogError(
     "unavailable",
-    `The log on this node has failed: ${cause.message}`,
+    `${STOP_PREFIXES.failed}: ${cause.message}`,
     { cause },
   );
 }

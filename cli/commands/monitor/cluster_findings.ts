@@ -11,11 +11,13 @@ import {
   type MissingVoters,
 } from "../../../core/text/elections.ts";
 import { majority } from "../../../core/raft/quorum.ts";
+import type { StopReason } from "../../../core/text/stopped_replicas.ts";
 import { formatDuration } from "../../../core/text/units.ts";
 import { SECOND_MS } from "../../../core/timing/time.ts";
 import {
   checkNodeStatus,
   findFullFollowers,
+  findStopReason,
   hasFullDisk,
 } from "../../shared/node_problems.ts";
 import {
@@ -41,6 +43,11 @@ import { formatCommand } from "../../text/command_line.ts";
 export type { Finding };
 
 const LAG_MS_MAX = 10_000;
+const STOP_DESCRIPTIONS: Readonly<Record<StopReason, string>> = {
+  fenced: "is fenced",
+  stopping: "is stopping",
+  failed: "has a failed log",
+};
 const CLOCK_REMEDY =
   "Correct that clock first, for example with NTP: it decides when tokens expire and, on the leader, when delayed jobs and schedules run";
 
@@ -117,12 +124,18 @@ export function findMissingVoters({ nodes }: ClusterSnapshot): MissingVoters {
   };
 }
 
-/** Describes why the leader rejects writes for lack of space, if it does. */
+/** Describes why the leader rejects writes, if it does. */
 export function describeFailingWrites(
   { nodes }: ClusterSnapshot,
 ): string | undefined {
-  const { status } = nodes.find(({ role }) => role === "leader") ?? {};
+  const { name, status } = nodes.find(({ role }) => role === "leader") ?? {};
   if (status === undefined) return undefined;
+  const reason = findStopReason(status);
+  if (reason !== undefined) {
+    return `writes fail, because the leader ${name} ${
+      STOP_DESCRIPTIONS[reason]
+    }`;
+  }
   const full = nodes.filter(({ status }) => status && hasFullDisk(status));
   const names = hasFullDisk(status)
     ? full.map(({ name }) => name).join(", ")

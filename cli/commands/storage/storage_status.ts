@@ -26,7 +26,7 @@ import {
   type NodeSnapshot,
   takeClusterSnapshot,
 } from "../../shared/cluster_snapshot.ts";
-import { hasFullDisk } from "../../shared/node_problems.ts";
+import { isUnwritable } from "../../shared/node_problems.ts";
 import {
   findWrongClocks,
   getClusterTimeMs,
@@ -278,7 +278,7 @@ function formatNode(
   // Without a leader, a node cannot know what it has missed.
   let idleState = leader === undefined ? "idle" : "up to date";
   if (isBehind) idleState = "not caught up";
-  if (hasFullDisk(status)) idleState = "cannot write";
+  if (isUnwritable(status)) idleState = "cannot write";
   return [
     name,
     formatBytes(storage.segmentBytes),

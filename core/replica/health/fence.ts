@@ -4,6 +4,7 @@
  * that one identity never votes or acknowledges twice.
  */
 import { ProglogError } from "../../errors.ts";
+import { STOP_PREFIXES } from "../../text/stopped_replicas.ts";
 import type { PendingRequests } from "../pending_requests.ts";
 import type { ReplicaNetwork } from "../types.ts";
 
@@ -63,7 +64,7 @@ export class Fence {
     if (reason === undefined) return;
     this.#fencedError = new ProglogError(
       "unavailable",
-      `This node has stopped serving: ${reason.text}`,
+      `${STOP_PREFIXES.fenced}: ${reason.text}`,
       { details: { fenced: reason.kind }, outcome: "not_done" },
     );
     requests.rejectAll(this.#fencedError, reason.text);

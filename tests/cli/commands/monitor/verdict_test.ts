@@ -11,6 +11,7 @@ import {
 } from "../../../../cli/commands/cluster/successors.ts";
 import { findProblems } from "../../../../cli/commands/monitor/cluster_findings.ts";
 import {
+  countSpareVoters,
   findFullFollowers,
   hasFullDisk,
 } from "../../../../cli/shared/node_problems.ts";
@@ -370,3 +371,27 @@ Deno.test("findProblems() does not say that the access rules of a new process ha
   });
   assert.doesNotMatch(findings[0].problem, /expired/);
 });
+
+const STOPPED_CASES = [
+  ["This node has stopped serving: its data directory was copied", "is fenced"],
+  ["The agent is stopping", "is stopping"],
+  ["The log on this node has failed: EIO", "has a failed log"],
+];
+
+for (const [problem, reason] of STOPPED_CASES) {
+  Deno.test(`evaluateHealth() does not blame a full disk for a node that ${reason}`, () => {
+    const stopped = { failedChecks: [{ name: "disk_writable", problem }] };
+    const summarize = (...fields: object[]) =>
+      evaluateHealth(createCluster(...fields), []).summary.split("; ").at(-1);
+    assert.equal(hasFullDisk(stopped), false);
+    assert.equal(
+      summarize(stopped, FULL, {}),
+      `writes fail, because the leader a ${reason}`,
+    );
+    assert.equal(
+      summarize(FULL, stopped, FULL),
+      "writes fail, because the disk is full on a, c",
+    );
+    assert.equal(countSpareVoters(createCluster({}, stopped, {}).nodes), 0);
+  });
+}

@@ -29,6 +29,10 @@ const KEY_FILTER = "jq -c 'select(.key or .key_base64)'";
 const KEYLESS_COPY_HINT =
   `Copy to a topic that is not compacted, or leave out the records without a key: \`proglog consume --topic SOURCE --json | ${KEY_FILTER} | proglog produce --topic TARGET --json-input\`. Leave out any that were already copied, too`;
 
+/** The first step after a restore has met damage, because the other remedies give up records. */
+const ARCHIVE_REPAIR_HINT =
+  "If the cluster of this archive still runs, run `proglog backup verify --deep`, after which its leader repairs what it can, and repeat this command";
+
 const CHANGED_JOBS_HINT =
   "Some jobs may have been changed: check with `proglog queues jobs`, and repeat the command for the rest";
 
@@ -157,8 +161,12 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   restore_incomplete: "Run the same `proglog backup restore` command again",
   restore_nothing:
     "Check the URL; `proglog backup status` shows the archive of a running cluster",
+  "restore_nothing corrupt":
+    `${ARCHIVE_REPAIR_HINT}. Otherwise, put the objects back`,
   restore_packs:
-    "Put the packs back, or add --allow-missing-packs to restore all other records",
+    `${ARCHIVE_REPAIR_HINT}. Otherwise, put the packs back, or add --allow-missing-packs to restore all other records`,
+  "restore_time corrupt":
+    `${ARCHIVE_REPAIR_HINT}. Otherwise, select one of these times with --to`,
   restore_time: "Select one of these times with --to",
   "certificate not_found":
     `${SETUP_REMEDY}. You can also select other files with the --tls flags, or use --insecure for the agent and all commands`,
@@ -358,7 +366,7 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
     "List the schedules with `proglog queues schedule TOPIC`, and the topics with `proglog topics`",
   "repair recover locked": "Stop the agent of this directory first",
   "backup restore corrupt":
-    "If the cluster of this archive still runs, `proglog backup verify --deep` lists the damage. Put the objects back, or choose an earlier state with --to",
+    `${ARCHIVE_REPAIR_HINT}. Otherwise, put the objects back, or choose an earlier state with --to`,
   "backup enable conflict":
     'To move to another archive, see "Move an archive" in docs/reference/disaster_recovery.md',
   "topics not_found": "List the topics with `proglog topics`",

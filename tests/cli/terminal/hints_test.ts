@@ -69,3 +69,25 @@ Deno.test("findHint() does not send a restore from a damaged archive to a data d
     assert.match(findHint(error, "backup restore"), /`proglog backup /);
   }
 });
+
+Deno.test("findHint() suggests a repair of a damaged archive before a restore that gives up records", () => {
+  const hint = (code, kind?: string) =>
+    findHint(
+      new ProglogError(code, "a", { details: kind ? { kind } : {} }),
+      "backup restore",
+    );
+  const repair = /^If .* still runs, run `proglog backup verify --deep`/;
+  for (
+    const kind of [
+      "restore_time",
+      "restore_packs",
+      "restore_nothing",
+      undefined,
+    ]
+  ) {
+    assert.match(hint("corrupt", kind), repair);
+  }
+  assert.match(hint("corrupt", "restore_time"), /Otherwise.* --to$/);
+  // No repair makes an archive reach further back.
+  assert.doesNotMatch(hint("not_found", "restore_time"), repair);
+});

@@ -406,6 +406,8 @@ function describeDiscard(
     `${formatCount(running, "running job")}: aborted and ${outcome}`,
     dead > 0 &&
     `${formatCount(dead, "dead job")}: resolved, so that no retry returns it`,
+    !drop && waiting + running > 0 &&
+    "dead jobs are reported until you retry them, or discard them again to resolve them",
   ].filter((effect) => effect !== false);
 }
 

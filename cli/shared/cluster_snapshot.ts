@@ -208,9 +208,29 @@ async function contactAnyNode(options: ClientOptions): Promise<FirstContact> {
       (error.code === "permission_denied" ||
         error.details["kind"] === "access_unconfirmed");
     const other = isRejection ? await contactMember(options) : undefined;
-    if (other === undefined) throw error;
+    if (other === undefined) throw toOutageError(error, options.addrs);
     return other;
   }
+}
+
+/**
+ * Returns an error that names all addresses if `error` is a failure to connect. The client
+ * has then tried each of them, but reports only one. Other errors are returned unchanged.
+ */
+function toOutageError(error: unknown, addrs: readonly string[]): unknown {
+  if (addrs.length < 2 || !isProglogError(error, "unavailable")) return error;
+  const { message, details } = error;
+  const { kind } = details;
+  // Other kinds, such as a failed handshake, come from a server that is running.
+  const isDown = kind === "refused" || kind === "silent" ||
+    (kind === undefined && "host" in details);
+  if (!isDown) return error;
+  const addresses = addrs.join(", ");
+  return new ProglogError(
+    "unavailable",
+    `The cluster is down or unreachable: no node responds at ${addresses}. ${message}`,
+    { details: { ...details, addresses }, cause: error },
+  );
 }
 
 /** Tries each of several addresses, and returns the first contact with a member. */

@@ -52,6 +52,9 @@ export function findHint(error: ProglogError, commandName = ""): string {
   if ("transfer_target" in error.details) {
     return "`proglog status` shows the leader and the state of each node";
   }
+  if ("addresses" in error.details) {
+    return "Start the agents on these machines, or check the network between them and this one";
+  }
   if ("unreachable_node" in error.details) {
     return "Run `proglog doctor` for its state and the remedy";
   }

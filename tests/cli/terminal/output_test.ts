@@ -6,6 +6,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { leaderRequestError, toCallerError } from "../../../core/outcomes.ts";
 import { findReachableNode } from "../../../cli/shared/cluster_snapshot.ts";
 import { describeFailure, toSafeJson } from "../../../cli/terminal/output.ts";
+import { proglog } from "../support/proglog.ts";
 
 Deno.test("describeFailure() returns the error and a hint on one line", () => {
   const rows: [string, ProglogError, RegExp][] = [
@@ -151,4 +152,26 @@ Deno.test("describeFailure() does not advise --addr for a named node that is unr
       return true;
     },
   );
+});
+
+Deno.test("status and doctor name all addresses if no node responds", async () => {
+  const listeners = [0, 1, 2].map(() =>
+    Deno.listen({ hostname: "127.0.0.1", port: 0 })
+  );
+  const addrs = listeners.map(({ addr }) => `127.0.0.1:${addr.port}`);
+  for (const listener of listeners) listener.close();
+  const flags = ["--insecure", "--timeout", "1s", "--addr", addrs.join(",")];
+  for (const command of ["status", "doctor"]) {
+    const { code, out, err } = await proglog([command, ...flags]);
+    assert.equal(code, 1);
+    assert.ok(
+      (out + err).includes(
+        `The cluster is down or unreachable: no node responds at ${
+          addrs.join(", ")
+        }`,
+      ),
+      out + err,
+    );
+    assert.doesNotMatch(out + err, /Start an agent/);
+  }
 });

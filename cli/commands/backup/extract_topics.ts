@@ -62,7 +62,11 @@ export async function extractTopics(
   const store = openObjectStore(address, { ...options.settings, getEnv });
   try {
     const { url } = address;
-    const clusterId = await chooseCluster(store, { ...options, url });
+    const clusterId = await chooseCluster(store, {
+      ...options,
+      url,
+      findConnected: () => findConnectedCluster(options.client),
+    });
     const state = await readState(store, clusterId, options);
     const time = formatIsoTime(state.timeMs);
     for (const { from } of options.names) {
@@ -82,6 +86,22 @@ export async function extractTopics(
     return await writeTemporaryBackup({ store, clusterId, state }, options);
   } finally {
     store.close();
+  }
+}
+
+/**
+ * Resolves to the ID of the connected cluster, if it backs up under that ID. After a fork,
+ * that prefix has another history. It resolves to undefined if the user may not check this.
+ */
+async function findConnectedCluster(
+  client: ProglogClient,
+): Promise<string | undefined> {
+  try {
+    const { clusterId, storage } = await client.status();
+    return storage?.prefix === clusterId ? clusterId : undefined;
+  } catch (error) {
+    if (isProglogError(error, "permission_denied")) return undefined;
+    throw error;
   }
 }
 

@@ -188,7 +188,7 @@ function declareRestoreCommand() {
     ))
     .addOption(archiveOption(
       "--cluster <id>",
-      "prefix of the cluster to restore, if the archive holds several",
+      "prefix of the cluster to restore, if the archive holds several; with --topic, the default is the connected cluster",
       parseText,
     ))
     .addOption(archiveOption(

@@ -124,10 +124,19 @@ export function getTarget({ toMs, toIndex }: ArchiveSource): RestoreTarget {
     : { kind: "time", toMs, nowMs: Date.now() };
 }
 
-/** Returns the selected cluster, or the only one. Otherwise it lists them and throws. */
+/** The options of {@link chooseCluster}. */
+interface ClusterChoice extends Pick<ArchiveSource, "url" | "clusterId"> {
+  /** Resolves to the ID of the cluster that receives the restore, if it is the default. */
+  readonly findConnected?: () => Promise<string | undefined>;
+}
+
+/**
+ * Returns the selected cluster, the only one, or the connected one. Otherwise it lists
+ * the clusters and throws.
+ */
 export async function chooseCluster(
   store: ArchiveReader,
-  { url, clusterId }: Pick<ArchiveRestoreArguments, "url" | "clusterId">,
+  { url, clusterId, findConnected }: ClusterChoice,
 ): Promise<string> {
   const ids = await listClusters(store);
   const [only] = ids.length === 1 ? ids : [];
@@ -139,6 +148,13 @@ export async function chooseCluster(
       `Cannot restore from ${url}: it holds no cluster`,
       { details: { kind: "restore_nothing" } },
     );
+  }
+  const connected = chosen === undefined ? await findConnected?.() : undefined;
+  if (connected !== undefined && ids.includes(connected)) {
+    printNotice(
+      `the archive holds ${ids.length} clusters; reading ${connected}, the connected one. Select another with --cluster ID`,
+    );
+    return connected;
   }
   for (const id of ids) {
     const { restorable } = await new Surveyor(id).run({

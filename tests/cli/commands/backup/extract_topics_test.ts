@@ -568,3 +568,20 @@ Deno.test("restore URL --topic prefers a deleted topic to one that was renamed",
   );
   assert.deepEqual(await read(cluster, "first"), ["0 a"]);
 });
+
+Deno.test("restore URL --topic defaults to the connected cluster if the archive holds several", async () => {
+  await using cluster = await TestCluster.start();
+  const url = await enableArchive(cluster);
+  await cluster.create("pay", "a");
+  await waitForArchive(cluster, url);
+  await run(cluster, "topics delete pay --yes");
+  const stray = `${cluster.directory}/archive/other/tail`;
+  Deno.mkdirSync(stray, { recursive: true });
+  Deno.writeTextFileSync(`${stray}/stray`, "x");
+  const restore = `backup restore ${url} --topic pay`;
+  await fail(cluster, `${restore} --cluster other`);
+  assert.match(await run(cluster, restore), /holds 2 clusters.*--cluster/);
+  assert.deepEqual(await read(cluster, "pay"), ["0 a"]);
+  await using unrelated = await TestCluster.start();
+  assert.match(await fail(unrelated, restore), /it holds 2 clusters/);
+});

@@ -2,7 +2,8 @@
  * `proglog backup restore URL --data-dir DIR`: builds the data directory of a new
  * single-node cluster from an archive. It contacts no agent.
  */
-import { resolve } from "node:path";
+import { join, resolve } from "node:path";
+import process from "node:process";
 import {
   type ArchiveReader,
   describeRanges,
@@ -32,11 +33,13 @@ import { compress, decompress } from "../../../net/os/zstd.ts";
 import {
   type ArchiveAddressInput,
   parseArchiveAddress,
+  parseArchiveUrl,
 } from "../../../net/store/address.ts";
 import { openObjectStore } from "../../../net/store/open.ts";
 import type { StoreSettings } from "../../../net/store/types.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
+import { findOwnerWarning } from "./file_owners.ts";
 import {
   createReport,
   formatRetention,
@@ -110,10 +113,28 @@ export async function restoreArchive(
     if (json) printJson(resultToJson(options, result));
     else for (const line of formatResult(options, result)) printEscaped(line);
     if (result.holdError !== undefined) printNotice(formatHoldWarning(result));
+    warnOfOwner(options.directory, [
+      { url: source.url, prefix: clusterId },
+      { url: options.address.url, prefix: result.clusterId },
+    ]);
   } finally {
     store.close();
     destination?.close();
   }
+}
+
+/** Warns if the agent may be unable to use the files that this process has written as root. */
+function warnOfOwner(
+  directory: string,
+  folders: readonly { readonly url: string; readonly prefix: string }[],
+): void {
+  if (process.getuid?.() !== 0) return;
+  const prefixes = folders.flatMap(({ url, prefix }) => {
+    const location = parseArchiveUrl(url);
+    return location.kind === "directory" ? [join(location.path, prefix)] : [];
+  });
+  const warning = findOwnerWarning({ directory, prefixes });
+  if (warning !== undefined) printNotice(warning);
 }
 
 /** Returns the state that `--to` or `--to-entry` selects. */

@@ -108,7 +108,7 @@ for (const shared of ["address", "name"] as const) {
     assert.equal(await write(world, "a"), "unavailable");
     assert.match(
       getNode(world, "a").replica?.stats.appendBlocked ?? "",
-      /the older cluster .* expects its node/,
+      /the older cluster .* expects its node.*If this node was restored or recovered, stop the nodes of the older cluster/,
     );
     const leader = ["b", "c"].find((name) =>
       getNode(world, name).replica?.isLeader

@@ -129,7 +129,7 @@ for (const home of ["on disk", "in an archive"]) {
       assert.match(found.stdout + found.stderr, isArchived ? /debits/ : /pack/);
       assert.match(
         await cluster.run("repair", "accept-loss", "--dry-run"),
-        /debits[^]*fences/,
+        /debits[^]*from its cache[^]*--consistency local[^]*fences/,
       );
       assert.equal(await finish(), true);
 

@@ -41,6 +41,9 @@ import { formatLostRanges } from "./verify.ts";
 import { listQueues } from "../../shared/queue_table.ts";
 import { formatHold } from "./storage_status.ts";
 
+/** The leader examines the stored copies of a pack, but not the block caches of the nodes. */
+const CACHE_NOTICE =
+  "a node may still serve these records from its cache: first try to save them with `proglog consume --topic TOPIC --offset OFFSET --consistency local --addr NODE` on each node, and restart no node until then";
 const FENCE_NOTICE =
   "accepting a loss fences all transactional Kafka producers, which must then restart";
 
@@ -71,6 +74,7 @@ export function acceptLossCommand(): AnyCommand {
         return loss.lostRangeCount === 0 ? [] : [
           ...await describeLostRanges(client, loss),
           ...await describeAffectedQueues(client, loss),
+          CACHE_NOTICE,
           FENCE_NOTICE,
           "Give up these records for good?",
         ];
@@ -137,6 +141,7 @@ function formatLoss(
       ? "would accept the loss of these records:"
       : "accepted the loss of these records; reading them still fails:",
     ...ranges,
+    ...dryRun ? [CACHE_NOTICE] : [],
     FENCE_NOTICE,
   ];
 }

@@ -123,7 +123,12 @@ export type RaftEvent =
      */
     readonly forcedWithout?: readonly NodeId[];
   }
-  | { readonly kind: "leader_changed"; readonly leaderId: NodeId | undefined }
+  | {
+    readonly kind: "leader_changed";
+    readonly leaderId: NodeId | undefined;
+    /** The term of the change. A later one may have begun when the event is handled. */
+    readonly term: Term;
+  }
   | {
     readonly kind: "stepped_down";
     readonly reason:

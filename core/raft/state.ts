@@ -313,7 +313,7 @@ export function setLeader(state: RaftState, leaderId: NodeId | undefined) {
   if (leaderId !== undefined) state.leaderless = undefined;
   if (state.leaderId === leaderId) return;
   state.leaderId = leaderId;
-  emit(state, { kind: "leader_changed", leaderId });
+  emit(state, { kind: "leader_changed", leaderId, term: state.term });
 }
 
 /** Restarts the election timer with a new random timeout. */

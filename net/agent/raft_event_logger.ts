@@ -36,8 +36,8 @@ export class RaftEventLogger {
   #lastLeaderId: NodeId | undefined;
   /** The leader that a joining node logs as soon as it knows its name. */
   #unnamedLeaderId: NodeId | undefined;
-  /** The term of the last change of role. A sole voter wins before it has a view. */
-  #lastTerm: number | undefined;
+  /** The term of the last change of leader. */
+  #leaderTerm: number | undefined;
   #isCampaigning = false;
   /** Whether this node is the last leader that it has known. */
   #hasLed = false;
@@ -58,7 +58,7 @@ export class RaftEventLogger {
       case "role_changed":
         return this.#logRoleChange(event);
       case "leader_changed":
-        return this.#logLeaderChange(event.leaderId);
+        return this.#logLeaderChange(event);
       case "stepped_down":
         this.#hasLed = true;
         return logger.warn(LOG_MESSAGES.steppedDown, {
@@ -91,7 +91,6 @@ export class RaftEventLogger {
   #logRoleChange(
     { role, term, forcedWithout }: RaftEvent & { kind: "role_changed" },
   ): void {
-    this.#lastTerm = term;
     const isCandidate = role === "pre_candidate" || role === "candidate";
     if (isCandidate && !this.#isCampaigning) {
       this.#isCampaigning = true;
@@ -130,12 +129,15 @@ export class RaftEventLogger {
       : formatLostContactReason(leader);
   }
 
-  #logLeaderChange(leaderId: NodeId | undefined): void {
+  #logLeaderChange(
+    { leaderId, term }: RaftEvent & { kind: "leader_changed" },
+  ): void {
+    this.#leaderTerm = term;
     const view = this.#getView();
     const isJoining = view?.configuration.members.length === 0;
     this.#unnamedLeaderId = isJoining ? leaderId : undefined;
     if (leaderId === undefined) {
-      return this.#logger.debug("no leader is known", { term: view?.term });
+      return this.#logger.debug("no leader is known", { term });
     }
     this.#hasLed = false;
     this.#lastLeaderId = leaderId;
@@ -156,8 +158,7 @@ export class RaftEventLogger {
   }
 
   #logLeader(id: NodeId, name: string): void {
-    const term = this.#getView()?.term ?? this.#lastTerm;
-    const fields = { leader: name, leader_id: id, term };
+    const fields = { leader: name, leader_id: id, term: this.#leaderTerm };
     this.#logger.info(LOG_MESSAGES.leaderChanged, fields);
   }
 

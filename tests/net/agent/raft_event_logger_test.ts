@@ -11,7 +11,7 @@ Deno.test("RaftEventLogger logs repeated election attempts once, with the reason
   const voter = { id: "0a", name: "log1", address: "", role: "voter" } as const;
   const view = { term: 4, configuration: { members: [voter] } };
   const log = new RaftEventLogger(logger, () => view);
-  log.log({ kind: "leader_changed", leaderId: voter.id });
+  log.log({ kind: "leader_changed", leaderId: voter.id, term: term(4) });
   for (let n = 0; n < 100; n++) {
     for (const role of ["pre_candidate", "follower"] as const) {
       log.log({ kind: "role_changed", role, term: term(4) });
@@ -21,10 +21,10 @@ Deno.test("RaftEventLogger logs repeated election attempts once, with the reason
     "info  leader changed leader=log1 leader_id=0a term=4\n",
     'info  standing for election term=4 reason="no contact with log1"\n',
   ]);
-  log.log({ kind: "leader_changed", leaderId: voter.id });
+  log.log({ kind: "leader_changed", leaderId: voter.id, term: term(4) });
   log.log({ kind: "role_changed", role: "candidate", term: term(5) });
   assert.match(lines.at(-1), /reason="log1 is transferring leadership"/);
-  log.log({ kind: "leader_changed", leaderId: voter.id });
+  log.log({ kind: "leader_changed", leaderId: voter.id, term: term(4) });
   log.log({ kind: "stepped_down", reason: "quorum_lost" });
   log.log({ kind: "role_changed", role: "pre_candidate", term: term(5) });
   assert.match(lines.at(-1), /reason="no leader since this node stepped down"/);
@@ -37,7 +37,7 @@ Deno.test("RaftEventLogger logs the leader of a joining node once it knows its n
   const voter = { id: "0a", name: "log1", address: "", role: "voter" } as const;
   const view = { term: 4, configuration: { members: [] } };
   const log = new RaftEventLogger(logger, () => view);
-  log.log({ kind: "leader_changed", leaderId: voter.id });
+  log.log({ kind: "leader_changed", leaderId: voter.id, term: term(4) });
   const configuration = { members: [voter] };
   log.log({ kind: "configuration_changed", configuration });
   log.log({ kind: "configuration_changed", configuration });
@@ -52,6 +52,18 @@ Deno.test("RaftEventLogger logs the term that a sole voter wins while it opens",
   const logger = createLogger({ level: "info", format: "text", write });
   const log = new RaftEventLogger(logger, () => undefined);
   log.log({ kind: "role_changed", role: "leader", term: term(3) });
-  log.log({ kind: "leader_changed", leaderId: "0a" });
+  log.log({ kind: "leader_changed", leaderId: "0a", term: term(3) });
   assert.match(lines.at(-1), /leader changed .* term=3/);
+});
+
+Deno.test("RaftEventLogger logs a leader with its own term, although a later one has begun", () => {
+  const lines: string[] = [];
+  const write = (line: string) => lines.push(line);
+  const logger = createLogger({ level: "info", format: "text", write });
+  const voter = { id: "0a", name: "log1", address: "", role: "voter" } as const;
+  // A delayed heartbeat and a TimeoutNow arrive together, and start a campaign.
+  const view = { term: 4, configuration: { members: [voter] } };
+  const log = new RaftEventLogger(logger, () => view);
+  log.log({ kind: "leader_changed", leaderId: voter.id, term: term(3) });
+  assert.match(lines.at(-1), /leader changed leader=log1 .* term=3/);
 });

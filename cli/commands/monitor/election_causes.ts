@@ -442,10 +442,13 @@ function detectMissingEvents(
   };
 }
 
-/** Detects that the old leader asked the winner to take over, which rules out a lost contact. */
+/** Detects that the old leader asked the winner to take over while it had a majority. */
 function detectHandover(change: LeaderChange): CauseWithEvidence | undefined {
   const request = findHandoverRequest(change);
   if (request === undefined) return undefined;
+  // A leader that loses its majority also asks a voter to take over.
+  const reason = change.loss?.fields["reason"];
+  if (reason === "quorum_lost" || reason === "quorum_late") return undefined;
   return detectDiskProblem(change) ?? {
     cause:
       `${change.previous.leader} handed over leadership, and no log line shows why`,

@@ -542,6 +542,15 @@ Deno.test("explain() gives a handover only a cause for which it has evidence", (
   );
 });
 
+Deno.test("explain() gives the lost majority as the cause of the handover that it forced", () => {
+  for (const reason of ["quorum_lost", "quorum_late"]) {
+    assert.match(
+      findCause([[99, "a", "stepped down", { reason }], HANDOVER[0]]),
+      /^a was running, but could not reach a majority/,
+    );
+  }
+});
+
 Deno.test("explain() does not infer a crash from an inexact start time", () => {
   const events = [[1, "a"], [2, "b"]].map(([term, leader]) => (
     {

@@ -183,6 +183,11 @@ export function localPlan(change: string, mode: Mode, remarks: string[]): Plan {
   return { ...none, change, done: mode === "do", remarks };
 }
 
+/** Returns a plan without a remark that another step of the command makes false. */
+export function omitRemark(plan: Plan, remark: string): Plan {
+  return { ...plan, remarks: plan.remarks.filter((it) => it !== remark) };
+}
+
 /**
  * Reports whether a plan needs confirmation. Rewinding a cursor needs none,
  * because it only causes records to be delivered again.

@@ -4,6 +4,7 @@
  * much disk space it freed.
  */
 import type { AnyCommand } from "../../options/commander.ts";
+import { RESULTS_REMAIN_REMARK } from "../../../core/cluster/retention/plan.ts";
 import {
   type ErrorCode,
   isProglogError,
@@ -33,6 +34,8 @@ import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 import {
   addPlanOptions,
   confirmPlan,
+  confirmPlans,
+  omitRemark,
   type PlanCommand,
   printPlan,
   readMode,
@@ -91,11 +94,16 @@ export function beforeOption() {
   ).makeOptionMandatory();
 }
 
-/** Confirms the trim of one log, applies it, and prints the result from each server. */
+/**
+ * Confirms the trim of one log, applies it, and prints the result from each server.
+ * `planErasure` previews the erasure of results that the caller runs afterwards, so that
+ * one prompt covers both.
+ */
 export async function trimLog(
   command: PlanCommand,
   log: string,
   before: TrimOptions["before"],
+  planErasure?: (client: ProglogClient) => Promise<Plan>,
 ): Promise<void> {
   const options = readClientOptions(command);
   // The end is read once, so that records appended after the prompt are kept.
@@ -106,8 +114,11 @@ export async function trimLog(
       : before,
   };
   const mode = readMode(command);
+  const amend = (plan: Plan): Plan =>
+    planErasure ? omitRemark(plan, RESULTS_REMAIN_REMARK) : plan;
   const preview = async (client: ProglogClient): Promise<Plan> =>
-    (await client.trim({ ...request, mode: "dry_run" })).plan;
+    amend((await client.trim({ ...request, mode: "dry_run" })).plan);
+  const style = { ...options, usesStoredNames: isReplaced(command) };
   const advice = {
     log: unlessPartition(command, log),
     command: `proglog topics trim ${log} --before TIME`,
@@ -116,16 +127,14 @@ export async function trimLog(
     options,
     (client) =>
       withTopicWarning(client, advice, async () => {
-        await confirmPlan(command, preview);
-        if (mode === "do") {
-          await trimAllServers(client, {
-            ...options,
-            usesStoredNames: isReplaced(command),
-          }, request);
-        } else {printPlan(await preview(client), {
-            ...options,
-            usesStoredNames: isReplaced(command),
-          });}
+        await confirmPlans(command, async (client) => [
+          await preview(client),
+          ...planErasure
+            ? [{ ...await planErasure(client), isDestructive: true }]
+            : [],
+        ]);
+        if (mode === "do") await trimAllServers(client, style, request, amend);
+        else printPlan(await preview(client), style);
       }),
   );
 }
@@ -192,6 +201,7 @@ async function trimAllServers(
   client: ProglogClient,
   options: ClientOptions & { readonly usesStoredNames: boolean },
   request: Pick<TrimOptions, "log" | "before">,
+  amend: (plan: Plan) => Plan,
 ): Promise<void> {
   const trimmed: ServerTrimResult[] = [];
   let plan: Plan | undefined;
@@ -205,7 +215,7 @@ async function trimAllServers(
         (server) => server.trim(request),
       );
       // Keep the first plan: later servers find the records already deleted.
-      if (response.plan.done) plan ??= response.plan;
+      if (response.plan.done) plan ??= amend(response.plan);
       if (servers.length > 1 && response.address !== rpcAddr) {
         failedIds.push(id);
         printNotice(

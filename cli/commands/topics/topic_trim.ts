@@ -1,4 +1,5 @@
 /** `proglog topics trim`: deletes the oldest records of topics, and erases results of jobs. */
+import { NO_RECORDS_REMARK } from "../../../core/cluster/retention/plan.ts";
 import type {
   Mode,
   Plan,
@@ -13,6 +14,7 @@ import {
 } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
+  omitRemark,
   type PlanCommand,
   printPlan,
   readMode,
@@ -68,7 +70,11 @@ export function topicTrimCommand(): AnyCommand {
       await warnIfBackupStalled(readClientOptions(cmd));
       const isTime = before === "latest" || before instanceof Date;
       if (!isTime || partition !== undefined) {
-        await trimLog(cmd, await findLog(cmd, partition), before);
+        const planErasure = eraseResults
+          ? (client: ProglogClient) =>
+            requestErasure(client, names[0]!, "dry_run")
+          : undefined;
+        await trimLog(cmd, await findLog(cmd, partition), before, planErasure);
         if (eraseResults) await eraseDeletedResults(cmd, names[0]!);
         return;
       }
@@ -89,11 +95,20 @@ async function eraseDeletedResults(
   name: string,
 ): Promise<void> {
   const options = readClientOptions(command);
-  const request = { eraseResults: true, mode: readMode(command) };
   const plan = await withClient(
     options,
-    (client) => client.topic(name).trim(request),
+    (client) => requestErasure(client, name, readMode(command)),
   );
   // The JSON output is the one object that the trim has printed.
   if (!options.json) printPlan(plan, options);
+}
+
+/** Erases the results of a topic's deleted jobs, and returns a plan that concerns only them. */
+async function requestErasure(
+  client: ProglogClient,
+  name: string,
+  mode: Mode,
+): Promise<Plan> {
+  const plan = await client.topic(name).trim({ eraseResults: true, mode });
+  return omitRemark(plan, NO_RECORDS_REMARK);
 }

@@ -121,3 +121,10 @@ export function throwIfRejected(plan: Plan): void {
     throw new ProglogError("invalid_argument", message);
   }
 }
+
+/** The remark of a trim of a topic that deletes nothing. */
+export const NO_RECORDS_REMARK = "no records are deleted";
+
+/** The remark of a trim that leaves the results of the deleted jobs. */
+export const RESULTS_REMAIN_REMARK =
+  "the results and errors of deleted jobs remain until they expire, unless `proglog topics trim --erase-results` erases them";

@@ -12,6 +12,7 @@ import { DEFAULT_LOG_ID } from "../../ids.ts";
 import {
   type AffectedCursor,
   NO_EFFECT,
+  NO_RECORDS_REMARK,
   type Plan,
   type PlanRejection,
 } from "./plan.ts";
@@ -185,7 +186,7 @@ export function planTopicTrim(
     startOffsets[index]! >= log.nextOffset
   );
   const remarks = totals.records === 0
-    ? ["no records are deleted"]
+    ? [NO_RECORDS_REMARK]
     : isEmptied
     ? ["no record is left in the topic"]
     : [];

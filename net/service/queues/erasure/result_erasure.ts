@@ -5,7 +5,10 @@
  * so the next erasure of the cluster removes the replaced entries from the disks.
  */
 import { findDeadLetterLog } from "../../../../core/cluster/queues/dead_letter_log.ts";
-import type { Plan } from "../../../../core/cluster/retention/plan.ts";
+import {
+  type Plan,
+  RESULTS_REMAIN_REMARK,
+} from "../../../../core/cluster/retention/plan.ts";
 import type { Topic } from "../../../../core/cluster/topics/topics.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
@@ -55,9 +58,7 @@ export function addResultsRemark(
 ): Plan {
   const ownerId = topics.findByLog(logId)?.topic.logIds[0];
   if (ownerId === undefined || !logs.ledgers.has(ownerId)) return plan;
-  const remark =
-    "the results and errors of deleted jobs remain until they expire, unless `proglog topics trim --erase-results` erases them";
-  return { ...plan, remarks: [...plan.remarks, remark] };
+  return { ...plan, remarks: [...plan.remarks, RESULTS_REMAIN_REMARK] };
 }
 
 /** The erasure that one trim of a topic requests, which may be none. */

@@ -34,7 +34,13 @@ Deno.test("listings and doctor show hidden space, and the printed remedy erases 
 
   await run("topics trim mail --erase-result-of 0");
   assert.equal((await queue.get(0)).result, undefined);
-  await run("topics trim mail --before 2 --erase-results");
+  for (const flag of ["--dry-run", "--yes"]) {
+    const out = await run(
+      `topics trim mail --before 2 --erase-results ${flag}`,
+    );
+    assert.match(out, /deleted? 2 records[^]*erased? the results/);
+    assert.doesNotMatch(out, /remain until they expire|no records are deleted/);
+  }
   assert.equal((await queue.get(1)).result, undefined);
   assert.match((await queue.get(2)).result, /^secret/);
   assert.match(await run("topics trim mail --before 3"), /jobs remain/);

@@ -25,6 +25,8 @@ interface Outage {
   end?: TimelineEvent;
   /** Whether a third node had meanwhile lost contact with each node that reported it. */
   hasIsolatedWitnesses?: boolean;
+  /** Whether only an isolated node had reported it when a separate outage of the node began. */
+  isSuperseded?: boolean;
 }
 
 /**
@@ -56,7 +58,10 @@ function findOutages(events: readonly TimelineEvent[]): Outage[] {
   for (const event of events) {
     const node = String(event.fields["member"]);
     const outage = ongoing.get(node);
-    if (outage === undefined && MEMBER_GONE_MESSAGES.has(event.message)) {
+    const isNew = MEMBER_GONE_MESSAGES.has(event.message) &&
+      (outage === undefined || supersedes(event, outage, ongoing));
+    if (isNew) {
+      if (outage !== undefined) outage.isSuperseded = true;
       outages.push({ node, start: event, reports: [event] });
       ongoing.set(node, outages.at(-1)!);
     } else if (outage !== undefined && event.message === outage.start.message) {
@@ -69,12 +74,29 @@ function findOutages(events: readonly TimelineEvent[]): Outage[] {
   for (const outage of outages) {
     outage.hasIsolatedWitnesses = listWitnesses(outage).every((witness) =>
       outages.some((other) =>
-        other.node === witness && overlaps(other, outage) &&
+        other.node === witness && !other.isSuperseded &&
+        overlaps(other, outage) &&
         listWitnesses(other).some((node) => node !== outage.node)
       )
     );
   }
   return outages;
+}
+
+/**
+ * Reports whether a report begins a separate outage of a node. An isolated node reports
+ * all others as failed, so its report says nothing about what the rest observe later.
+ */
+function supersedes(
+  report: TimelineEvent,
+  { start, reports }: Outage,
+  ongoing: ReadonlyMap<string, Outage>,
+): boolean {
+  const hasOnlyIsolatedWitness = start.message !== MEMBER_LEFT &&
+    ongoing.has(start.node) && reports.every(({ node }) => node === start.node);
+  return hasOnlyIsolatedWitness && report.node !== start.node &&
+    (report.message === MEMBER_LEFT ||
+      report.timeMs - start.timeMs > GOSSIP_DELAY_MS);
 }
 
 /** Returns the names of the nodes that have reported an outage, sorted. */
@@ -199,9 +221,10 @@ function describeOutage(
  * process that kept running. An isolated node reports all others as failed.
  */
 function isOneSided(
-  { node, start, end, reports, hasIsolatedWitnesses }: Outage,
+  { node, start, end, reports, hasIsolatedWitnesses, isSuperseded }: Outage,
   { startedMs }: Pick<Timeline, "startedMs">,
 ): boolean {
+  if (isSuperseded) return true;
   // A node that is unreachable now, or started later, may have been running at the time.
   const processMs = startedMs.get(node) ?? (end ? -Infinity : undefined);
   const hasStartedLater = end !== undefined && processMs !== undefined &&

@@ -95,3 +95,26 @@ Deno.test("explain() does not take a refuted report of a failure for an outage",
     ["c was reported as failed, and responded within a second"],
   );
 });
+
+Deno.test("explain() does not date an outage from the earlier report of an isolated node", () => {
+  const describe = (message: string) =>
+    explainAfterFirstElection([
+      [10, "a", "member failed", { member: "c" }],
+      [11, "c", "member failed", { member: "b" }],
+      [30, "a", message, { member: "b" }],
+      [50, "a", "member join", { member: "b" }],
+      [60, "a", "member join", { member: "c" }],
+    ], { a: -1, b: 49, c: -1 }).slice(1).map((it) =>
+      `${it.timeMs / 1_000} ${it.incident}: ${it.cause}`
+    );
+  const isolation =
+    "11 c could not reach b: either side may have been paused or cut off from the network";
+  assert.deepEqual(describe("member leave"), [
+    isolation,
+    "30 b was away for at least 20 s: it was shut down gracefully, or removed from the cluster",
+  ]);
+  assert.deepEqual(describe("member failed"), [
+    isolation,
+    "30 b was unreachable for at least 20 s: its process ended without a shutdown, and was started again",
+  ]);
+});

@@ -99,7 +99,10 @@ import { describeNamedQueue } from "../../shared/queue_names.ts";
 import { checkPermissions } from "./check_permissions.ts";
 import { describeReaders } from "./restore_readers.ts";
 import { formatNames } from "../../text/names.ts";
-import { describePartialTopics } from "./partial_topics.ts";
+import {
+  describePartialTopics,
+  describeTrimmedLogs,
+} from "./partial_topics.ts";
 import { timeOption } from "../../shared/time_options.ts";
 
 const ARCHIVE_HEADING = "Options for an archive:";
@@ -474,7 +477,8 @@ async function restoreSelected(
       const letters = isDryRun
         ? await predictForeignLetters(client, contents, selections)
         : await describeForeignLetters(client, selections);
-      const lines = [...notices, ...owners, ...letters];
+      const trimmed = await describeTrimmedLogs(client, selections);
+      const lines = [...notices, ...owners, ...letters, ...trimmed];
       return { selections, skipped, notices: lines, retention };
     },
   );

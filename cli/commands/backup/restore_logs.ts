@@ -47,6 +47,7 @@ import { findLog } from "../copy/copy_side.ts";
 import {
   CopyTarget,
   formatPosition,
+  isLostPositionError,
   positionLabel,
   readPositions,
 } from "../copy/copy_target.ts";
@@ -301,8 +302,9 @@ export async function restoreLogs(
   const selections = options.selections.filter(({ name }) => !filled.has(name));
   const endOffsets = await fillLogs({ ...options, selections }).catch(
     async (error) => {
-      throw await findConcurrentRestore({ ...options, selections }, error) ??
-        error;
+      const context = { ...options, selections };
+      throw await findConcurrentRestore(context, error) ??
+        await findChangedTopic(context, error) ?? error;
     },
   );
   await markFilled({ ...options, selections }, endOffsets);
@@ -329,10 +331,7 @@ async function findConcurrentRestore(
   }
   if (isOutage(cause)) return undefined;
   for (const { name } of selections) {
-    // A failure of this check must not hide the cause.
-    const info = await findLog({ client, log: name }).catch((error) => {
-      if (!isProglogError(error)) throw error;
-    });
+    const info = await findLogIfPossible(client, name);
     // Only the last step of a restore replaces the position with the origin.
     if (
       info && ORIGIN_LABEL in info.labels && readPositions(info).length === 0
@@ -341,6 +340,50 @@ async function findConcurrentRestore(
     }
   }
   return undefined;
+}
+
+/** Returns the error to report if a trim or new partitions keep a restore from ever resuming. */
+async function findChangedTopic(
+  { client, contents, selections }: RestoreLogsOptions,
+  cause: unknown,
+): Promise<ProglogError | undefined> {
+  if (!isProglogError(cause)) return undefined;
+  const toError = (log: string, reason: string): ProglogError =>
+    new ProglogError(
+      cause.code,
+      `Cannot continue the restore of topic "${
+        parsePartition(log).topic
+      }": ${reason}. Delete the topic, and restore it again`,
+      { details: { kind: "restore_disturbed" }, cause },
+    );
+  for (const { log, name } of selections) {
+    if (isLostPositionError(cause, name)) {
+      return toError(
+        name,
+        "the records that were restored last have been deleted",
+      );
+    }
+    const topic = findAdoptedTopic(contents.sections, log);
+    if (cause.code !== "conflict" || topic === undefined) continue;
+    const { partitionCount = 1 } = await findLogIfPossible(client, name) ?? {};
+    if (partitionCount > topic.logIds.length) {
+      return toError(name, `it has grown to ${partitionCount} partitions`);
+    }
+  }
+  return undefined;
+}
+
+/** Describes a log, or returns undefined on a failure, which must not hide the caller's result. */
+async function findLogIfPossible(
+  client: ProglogClient,
+  log: string,
+): Promise<LogInfo | undefined> {
+  try {
+    return await findLog({ client, log });
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return undefined;
+  }
 }
 
 /** Creates and fills the chosen logs. Resolves to the end offset of each log that has records. */

@@ -385,10 +385,16 @@ export function isWithheldError(error: unknown): boolean {
   return isProglogError(error, "conflict") && error.details.kind === "withheld";
 }
 
+/** Reports whether the records that held the position of a copy were deleted from `log`. */
+export function isLostPositionError(error: unknown, log: string): boolean {
+  return isProglogError(error, "not_found") && error.details.kind === "copy" &&
+    error.details["target"] === log;
+}
+
 function lostPositionError(log: string, label: string): ProglogError {
   return new ProglogError(
     "not_found",
     `Cannot find the position of the copy in ${log}: the records that were copied last have been deleted`,
-    { details: { kind: "copy", label } },
+    { details: { kind: "copy", label, target: log } },
   );
 }

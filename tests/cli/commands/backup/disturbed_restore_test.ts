@@ -1,0 +1,51 @@
+/** Tests the restore of a topic that an operator changes before it is complete. */
+import assert from "node:assert/strict";
+import { TestCluster } from "../../support/cluster.ts";
+
+async function run(cluster: TestCluster, line: string): Promise<string> {
+  const { code, out, err } = await cluster.run(line.split(" "));
+  assert.equal(code, 0, err);
+  return out + err;
+}
+
+/** Begins the restore of a topic, runs `change`, and resumes the restore. */
+async function resumeAfter(change: string) {
+  await using source = await TestCluster.start();
+  await run(source, "topics create pay --partitions 2");
+  await run(source, "produce --topic pay --partition 1 a b c");
+  await source.client.cursors.put({ log: "pay", cursor: "c", offset: 0 });
+  await run(source, `backup take ${source.directory}/f`);
+  const restore = `backup restore ${source.directory}/f --topic pay`;
+  // The cursor is restored after the records, and exceeds this limit.
+  const limits = [{ subject: "*", resource: "cursors", max: 1 }];
+  await using cluster = await TestCluster.start({ limits });
+  await cluster.create("blocker");
+  await cluster.client.cursors.put({ log: "blocker", cursor: "c", offset: 0 });
+  assert.match((await cluster.run(restore.split(" "))).err, /did not complete/);
+  await run(cluster, "topics delete blocker --yes");
+  await run(cluster, change);
+  const result = await cluster.run(restore.split(" "));
+  await run(cluster, "topics delete pay --yes");
+  assert.doesNotMatch(await run(cluster, restore), /warning/);
+  return result;
+}
+
+Deno.test("backup restore warns of the records that a trim has deleted meanwhile", async () => {
+  const { code, err } = await resumeAfter("topics trim pay -p 1 --before 2");
+  assert.equal(code, 0, err);
+  assert.match(err, /partition 1 of topic pay lacks .* before offset 2/);
+});
+
+for (
+  const change of [
+    "topics trim pay --before latest",
+    "topics grow pay --partitions 3",
+  ]
+) {
+  Deno.test(`backup restore does not offer to resume after ${change}`, async () => {
+    const { code, err } = await resumeAfter(change);
+    assert.equal(code, 1);
+    assert.match(err, /Delete the topic, and restore it again/);
+    assert.doesNotMatch(err, /to resume it|--label/);
+  });
+}

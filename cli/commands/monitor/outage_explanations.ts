@@ -224,14 +224,14 @@ function isOneSided(
   { node, start, end, reports, hasIsolatedWitnesses, isSuperseded }: Outage,
   { startedMs }: Pick<Timeline, "startedMs">,
 ): boolean {
-  if (isSuperseded) return true;
+  const hasOneWitness = reports.every((report) => report.node === start.node);
+  // Such a report does not show when the node was down, even if it has restarted since.
+  if (isSuperseded || (hasOneWitness && hasIsolatedWitnesses)) return true;
   // A node that is unreachable now, or started later, may have been running at the time.
   const processMs = startedMs.get(node) ?? (end ? -Infinity : undefined);
   const hasStartedLater = end !== undefined && processMs !== undefined &&
     processMs > end.timeMs + GOSSIP_DELAY_MS;
   const mayHaveRun = hasStartedLater ||
     (processMs ?? Infinity) < start.timeMs - RESTART_DELAY_MS;
-  return mayHaveRun &&
-    (hasIsolatedWitnesses ||
-      reports.every((report) => report.node === start.node));
+  return mayHaveRun && (hasIsolatedWitnesses || hasOneWitness);
 }

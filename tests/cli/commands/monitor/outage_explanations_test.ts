@@ -118,3 +118,16 @@ Deno.test("explain() does not date an outage from the earlier report of an isola
     "30 b was unreachable for at least 20 s: its process ended without a shutdown, and was started again",
   ]);
 });
+
+Deno.test("explain() does not take a node's isolation for the outage of one that restarts meanwhile", () => {
+  const explanations = explainAfterFirstElection([
+    [10, "a", "member failed", { member: "c" }],
+    [11, "c", "member failed", { member: "b" }],
+    [600, "a", "member join", { member: "c" }],
+    [600, "c", "member join", { member: "b" }],
+  ], { a: -1, b: 300, c: -1 });
+  assert.equal(
+    explanations.at(-1).incident,
+    "c could not reach b for at least 9 min",
+  );
+});

@@ -23,7 +23,10 @@ import type { Line } from "../../terminal/lines.ts";
 import { toPartition } from "../../shared/partitions.ts";
 import { formatReaderName } from "../../shared/queue_names.ts";
 import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
-import { parsePartition } from "../../../core/text/vocabulary.ts";
+import {
+  parseCursorName,
+  parsePartition,
+} from "../../../core/text/vocabulary.ts";
 import { formatLagAge } from "../../shared/cursor_lag.ts";
 
 /**
@@ -326,10 +329,19 @@ function formatLogRows(
     toPartition(log).topic,
     `${toPartition(log).partition}`,
     previous === undefined ? "..." : formatInteger(logRate(log.name)),
-    formatInteger(log.nextOffset - log.lowestOffset),
+    formatRecords(log),
     formatSize(log.sizeBytes),
     formatAge(log.appendedMs, timeMs),
   ]);
+}
+
+/** Formats the number of records, which is an upper bound in a log that may have gaps. */
+function formatRecords(
+  { nextOffset, lowestOffset, compact }: Sample["logs"][number],
+): string {
+  const count = nextOffset - lowestOffset;
+  const bound = compact !== undefined && count > 0 ? "<= " : "";
+  return bound + formatInteger(count);
 }
 
 /**
@@ -372,8 +384,16 @@ function formatCursorRows(
       cursor.timeToLossMs === undefined
         ? "-"
         : formatDuration(cursor.timeToLossMs),
-      cursor.holder ?? formatWorkerCount(queues, cursor) ?? "nobody",
+      formatWorkerCount(queues, cursor) ?? formatHolder(cursor),
     ]);
+}
+
+/** Formats the holder of a cursor. The members of a group commit without holding one. */
+function formatHolder({ cursor, holder }: Sample["cursors"][number]): string {
+  if (holder !== undefined) return holder;
+  return parseCursorName(cursor) === undefined
+    ? "nobody"
+    : "its members, if any";
 }
 
 /**

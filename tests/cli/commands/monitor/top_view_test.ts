@@ -8,6 +8,7 @@ import {
   type TopView,
 } from "../../../../cli/commands/monitor/top_view.ts";
 import type { LogInfo } from "../../../../net/client/mod.ts";
+import { toCursorName } from "../../../../net/group_cursor_names.ts";
 import { create } from "../../../../net/rpc/protobuf.ts";
 import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { computeActivity } from "../../../../cli/commands/monitor/top_sample.ts";
@@ -200,4 +201,25 @@ Deno.test("renderTop() shows no downtime that is unknown or less than a second",
   assert.match(renderRow("failed", 500), /UNREACHABLE$/);
   assert.match(renderRow("alive", 60_000), /UNREACHABLE$/);
   assert.match(renderRow("failed", 5_000), /UNREACHABLE +5 s$/);
+});
+
+Deno.test("renderTop() counts the workers of a queue, and does not call a group unused", () => {
+  const cursors = [
+    { cursor: "workers", holder: "workers" },
+    { cursor: toCursorName("billing") },
+    { cursor: "audit" },
+  ].map((it) => ({ ...it, log: "a", lagRecords: 0, lagMs: 0 }));
+  const queues = [{ log: "a", queue: "workers", workers: 0 }];
+  const current = { ...VIEW.current, cursors, queues };
+  const text = render({ ...VIEW, current });
+  assert.match(text, /^queue a .* 0 workers$/m);
+  assert.match(text, /^group billing .* its members, if any$/m);
+  assert.match(text, /^audit .* nobody$/m);
+});
+
+Deno.test("renderTop() shows the records of a log with gaps as an upper bound", () => {
+  const logs = [{ ...log("a", 5_000, 900), compact: true }, log("bb", 7, 100)];
+  const text = render({ ...VIEW, current: { ...VIEW.current, logs } });
+  assert.match(text, /^a .* <= 5,000 /m);
+  assert.doesNotMatch(text, /^bb .*<=/m);
 });

@@ -190,6 +190,12 @@ export async function checkTargetNames(
     else if (!(label in existing.labels) && !filled.has(name)) {
       throw nameTakenError({ from: log.name, to: name });
     }
+    const { partitionCount = 1 } = existing ?? {};
+    const topic = findAdoptedTopic(contents.sections, log);
+    if (topic && partitionCount > topic.logIds.length && !filled.has(name)) {
+      const reason = `it has grown to ${partitionCount} partitions`;
+      throw unresumableError(name, { code: "conflict", reason });
+    }
   }
   return missing;
 }
@@ -304,7 +310,7 @@ export async function restoreLogs(
     async (error) => {
       const context = { ...options, selections };
       throw await findConcurrentRestore(context, error) ??
-        await findChangedTopic(context, error) ?? error;
+        findLostPosition(selections, error) ?? error;
     },
   );
   await markFilled({ ...options, selections }, endOffsets);
@@ -342,35 +348,31 @@ async function findConcurrentRestore(
   return undefined;
 }
 
-/** Returns the error to report if a trim or new partitions keep a restore from ever resuming. */
-async function findChangedTopic(
-  { client, contents, selections }: RestoreLogsOptions,
+/** Returns the error to report if a trim has deleted the position of the restore. */
+function findLostPosition(
+  selections: readonly LogSelection[],
   cause: unknown,
-): Promise<ProglogError | undefined> {
-  if (!isProglogError(cause)) return undefined;
-  const toError = (log: string, reason: string): ProglogError =>
-    new ProglogError(
-      cause.code,
-      `Cannot continue the restore of topic "${
-        parsePartition(log).topic
-      }": ${reason}. Delete the topic, and restore it again`,
-      { details: { kind: "restore_disturbed" }, cause },
-    );
-  for (const { log, name } of selections) {
-    if (isLostPositionError(cause, name)) {
-      return toError(
-        name,
-        "the records that were restored last have been deleted",
-      );
-    }
-    const topic = findAdoptedTopic(contents.sections, log);
-    if (cause.code !== "conflict" || topic === undefined) continue;
-    const { partitionCount = 1 } = await findLogIfPossible(client, name) ?? {};
-    if (partitionCount > topic.logIds.length) {
-      return toError(name, `it has grown to ${partitionCount} partitions`);
-    }
-  }
-  return undefined;
+): ProglogError | undefined {
+  const lost = selections.find(({ name }) => isLostPositionError(cause, name));
+  const reason = "the records that were restored last have been deleted";
+  return lost && unresumableError(lost.name, { code: "not_found", reason });
+}
+
+/** Returns the error for a topic that has changed so that its restore can never resume. */
+function unresumableError(
+  log: string,
+  { code, reason }: {
+    readonly code: ProglogError["code"];
+    readonly reason: string;
+  },
+): ProglogError {
+  return new ProglogError(
+    code,
+    `Cannot continue the restore of topic "${
+      parsePartition(log).topic
+    }": ${reason}. Delete the topic, and restore it again`,
+    { details: { kind: "restore_disturbed" } },
+  );
 }
 
 /** Describes a log, or returns undefined on a failure, which must not hide the caller's result. */

@@ -9,7 +9,7 @@ async function run(cluster: TestCluster, line: string): Promise<string> {
 }
 
 /** Begins the restore of a topic, runs `change`, and resumes the restore. */
-async function resumeAfter(change: string) {
+async function resumeAfter(change: string, flags: readonly string[] = []) {
   await using source = await TestCluster.start();
   await run(source, "topics create pay --partitions 2");
   await run(source, "produce --topic pay --partition 1 a b c");
@@ -24,7 +24,7 @@ async function resumeAfter(change: string) {
   assert.match((await cluster.run(restore.split(" "))).err, /did not complete/);
   await run(cluster, "topics delete blocker --yes");
   await run(cluster, change);
-  const result = await cluster.run(restore.split(" "));
+  const result = await cluster.run([...restore.split(" "), ...flags]);
   await run(cluster, "topics delete pay --yes");
   assert.doesNotMatch(await run(cluster, restore), /warning/);
   return result;
@@ -49,3 +49,11 @@ for (
     assert.doesNotMatch(err, /to resume it|--label/);
   });
 }
+
+Deno.test("backup restore --dry-run rejects a topic that has grown meanwhile", async () => {
+  const { code, err } = await resumeAfter("topics grow pay --partitions 3", [
+    "--dry-run",
+  ]);
+  assert.equal(code, 1);
+  assert.match(err, /it has grown to 3 partitions/);
+});

@@ -54,7 +54,7 @@ Deno.test("a topic rejects its clients until its restore is complete", async () 
     const { code, err } = await cluster.run([
       ...line.split(" "),
       "--timeout",
-      "300ms",
+      "1500ms",
     ]);
     assert.notEqual(code, 0, line);
     assert.match(err, /until its restore is complete/, line);

@@ -12,3 +12,11 @@ export function formatClockHint(state: string, dueInMs: number): string {
     : (state === "ready" || state === "blocked") && dueInMs > MINUTE_MS;
   return isContradicted ? ": wrong clock" : "";
 }
+
+/**
+ * Reports whether the time for which a job has been due is known. It is not if a wrong
+ * clock has put the job's append time in the future.
+ */
+export function isDueTimeKnown(elapsedMs: number): boolean {
+  return elapsedMs >= -MINUTE_MS;
+}

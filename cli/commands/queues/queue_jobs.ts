@@ -4,7 +4,10 @@ import {
   findCopyEvent,
   isRestored,
 } from "../../../core/cluster/logs/restore_origin.ts";
-import { formatClockHint } from "../../../core/text/due_times.ts";
+import {
+  formatClockHint,
+  isDueTimeKnown,
+} from "../../../core/text/due_times.ts";
 import {
   formatDuration,
   formatElapsed,
@@ -120,7 +123,7 @@ function formatJobTime(
   if (event === "died") return `died ${formatEnding(elapsedMs)}`;
   // A job that was due before a restore or a copy has been due for longer than `elapsedMs`.
   const isDue = event === "added" ? dueMs > 0 : dueMs > appendTimeMs;
-  return isDue && state !== "dead"
+  return isDue && state !== "dead" && isDueTimeKnown(elapsedMs)
     ? `due for ${formatDuration(Math.max(0, elapsedMs))}`
     : `${event} ${formatElapsed(elapsedMs)}`;
 }

@@ -6,7 +6,10 @@ import {
   findCopyEvent,
   isRestored,
 } from "../../../core/cluster/logs/restore_origin.ts";
-import { formatClockHint } from "../../../core/text/due_times.ts";
+import {
+  formatClockHint,
+  isDueTimeKnown,
+} from "../../../core/text/due_times.ts";
 import { formatElapsed } from "../../../core/text/units.ts";
 import { useEffect, useState } from "preact/hooks";
 import { describePartition } from "../../../core/text/vocabulary.ts";
@@ -248,7 +251,9 @@ export function describeJob(
     timeText = `${ending} at least ${formatElapsed(nowMs - endedMs)}`;
   } else if (finishedMs > 0) timeText = `finished ${formatAge(finishedMs)}`;
   else if (dueMs > nowMs) timeText = `due in ${formatDuration(dueMs - nowMs)}`;
-  else if (isDue) timeText = `due for ${age}`;
+  else if (isDue && isDueTimeKnown(nowMs - sinceMs)) {
+    timeText = `due for ${age}`;
+  }
   const hint = dueMs > 0
     ? formatClockHint(formatJobState(job), dueMs - nowMs)
     : "";

@@ -41,3 +41,15 @@ for (const [state, dueInMs, isWrong] of CASES) {
     }
   });
 }
+
+Deno.test("listings blame a clock for a due job whose append time is in the future", () => {
+  const times = { dueMs: DAY_MS - HOUR_MS, appendTimeMs: 4 * DAY_MS };
+  const job = { offset: 1, state: "ready", attempts: 0, ...times };
+  const message = { ...job, state: "JOB_STATE_READY", log: "", worker: "" };
+  for (
+    const text of [
+      formatJobTable([job], DAY_MS, 120).join("\n"),
+      describeJob(message, parsePartition, DAY_MS),
+    ]
+  ) assert.match(text, /added 3 d ahead: wrong clock/);
+});

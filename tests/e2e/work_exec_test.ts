@@ -133,7 +133,9 @@ Deno.test("work --store-result says that it creates a missing topic", () =>
   withJobs(["true"], async ({ work, client }) => {
     await client.logs.delete("jobs");
     await using worker = work("sh", ["--store-result"]);
-    await worker.untilPrinted(/creating topic jobs, which does not exist/);
+    await worker.untilPrinted(
+      /topic jobs does not exist, so this worker creates it/,
+    );
     await worker.stop();
   }));
 

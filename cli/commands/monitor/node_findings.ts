@@ -104,7 +104,7 @@ function getRemedy(
         : "Run `proglog backup verify --deep` to list the affected records, then restore the objects or run `proglog repair accept-loss`";
     case "archive":
       return findArchiveRemedy(storage?.backup?.problem) ??
-        "The backup resumes automatically when the cause is fixed. Until then, archived records, job IDs, waiting jobs and schedules may be unreadable";
+        "The backup resumes automatically when the cause is fixed. Until then, archived records may be unreadable, adding a job with an ID can fail, and waiting jobs and schedules can stall";
     case "archive_access":
       return getAccessRemedy(storage?.archive?.url ?? "");
     case "late_backup":

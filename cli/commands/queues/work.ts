@@ -272,7 +272,7 @@ async function warnIfMissing(
     // The next request reports any other failure.
     if (error.code !== "not_found") return;
     printNotice(
-      `creating topic ${topic}, which does not exist. If it was deleted by mistake, stop this worker, move the new topic aside with \`proglog topics rename\`, and restore the old one`,
+      `topic ${topic} does not exist, so this worker creates it if it may. If it was deleted by mistake, stop this worker, move any new topic aside with \`proglog topics rename\`, and restore the old one`,
     );
   }
 }

@@ -369,7 +369,7 @@ function explainCalls(
  * a forwarded call. The line of the forwarding node is preferred, because only it has the
  * caller's address.
  */
-function findCalls(
+export function findCalls(
   events: readonly TimelineEvent[],
   methods: readonly unknown[],
 ): TimelineEvent[] {
@@ -401,7 +401,8 @@ function toRequestKey({ fields }: TimelineEvent): string {
   });
 }
 
-function attribute(event: TimelineEvent, incident: string): Explanation {
+/** Attributes an incident to the user and the address of a request. */
+export function attribute(event: TimelineEvent, incident: string): Explanation {
   const { subject, address, forwarded } = event.fields;
   const origin = forwarded ? "through another node" : `from ${address}`;
   const cause = `${subject} requested it ${origin}`;

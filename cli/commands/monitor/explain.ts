@@ -30,6 +30,7 @@ import {
   explainTrims,
   explainWithdrawals,
 } from "./change_explanations.ts";
+import { explainRestores } from "./restore_explanations.ts";
 import { getReferenceTimeMs } from "../../shared/wrong_clocks.ts";
 
 /** The longest time between the starts of nodes that count as started together. */
@@ -102,14 +103,16 @@ async function buildReport(
   const fromMs = nowMs - periodMs;
   const timeline = await readTimeline(snapshot, options);
   const isRecent = ({ timeMs }: { timeMs: number }) => timeMs >= fromMs;
+  const { restores, otherEvents } = explainRestores(timeline.events);
   return {
     explanations: [
+      ...restores.filter(isRecent),
       ...explain(timeline).filter(isRecent),
       ...explainTrims(timeline.events, fromMs),
       ...explainReaderChanges(timeline.events).filter(isRecent),
-      ...explainDiscards(timeline.events, fromMs),
-      ...explainSettingChanges(timeline.events).filter(isRecent),
-      ...explainSchedules(timeline.events).filter(isRecent),
+      ...explainDiscards(otherEvents, fromMs),
+      ...explainSettingChanges(otherEvents).filter(isRecent),
+      ...explainSchedules(otherEvents).filter(isRecent),
       ...explainWithdrawals(timeline.events).filter(isRecent),
       ...explainPossibleLoss(snapshot, nowMs),
     ].sort((a, b) => a.timeMs - b.timeMs),

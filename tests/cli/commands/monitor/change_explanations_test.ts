@@ -117,9 +117,30 @@ Deno.test("doctor history omits the trims with which a restore reaches the first
     await expect("backup $D/b.backup", /./);
     await expect("backup restore $D/b.backup --topic one=new1,two=new2", /./);
     const history = await expect("doctor history", /trim ran on topic one/);
-    assert.doesNotMatch(history, /new[12]/);
+    assert.doesNotMatch(history, /trim ran on .*new[12]/);
     await expect("topics trim new1 --partition 0 --before 3 --yes", /new1/);
     await expect("doctor history", /trim ran on topic new1\n.*:\d+\n/);
+  }));
+
+Deno.test("doctor history lists a restore once, instead of its discards, pauses and schedules", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("topics create mail -p 2", /created/);
+    await expect("queues set mail", /mail/);
+    await expect("produce -t mail --job-id a x", /added/);
+    await expect("queues discard mail --id a --yes", /dead/);
+    await expect("queues pause mail", /paused/);
+    await expect("queues schedule mail daily x --every 1d", /daily/);
+    await expect("backup $D/b.backup", /./);
+    await expect("backup restore $D/b.backup --topic mail=copy", /restored/);
+    const listIncidents = async () =>
+      (await expect("doctor history", /mail was paused/))
+        .match(/(?<=^\d\S+ \S+  ).*\bcopy\b.*/gm);
+    assert.deepEqual(await listIncidents(), ["a restore ran on topic copy"]);
+    await expect("queues resume copy", /resumed/);
+    assert.deepEqual(await listIncidents(), [
+      "a restore ran on topic copy",
+      "queue copy was resumed",
+    ]);
   }));
 
 Deno.test("explainDeletions() lists a forwarded request once, and never with the address of a node", () => {

@@ -373,6 +373,8 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
   "backup enable conflict":
     'To move to another archive, see "Move an archive" in docs/reference/disaster_recovery.md',
   "topics not_found": "List the topics with `proglog topics`",
+  "work fenced":
+    "If the queue was deleted, a new worker creates it again and repeats all jobs in the topic, also finished and canceled ones. `proglog doctor history` shows the deletion, and the runbook says how to restore a queue",
   "transact fenced":
     "Check who holds it with `proglog groups` or `proglog queues jobs`",
   "transact too_large": "Split it into smaller transactions",
@@ -393,7 +395,8 @@ const HINTS_BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
   disk_full:
     "Free space on that disk, or raise its quota. For a node's disk, `proglog doctor` names the node, and says whether `proglog topics trim` helps",
   disk_failed: "Check the disk and the permissions of the directory",
-  fenced: "Run the command again: it resumes from the cursor",
+  fenced:
+    "Run the command again: it resumes from the cursor, unless the cursor was deleted",
   invalid_argument: "",
   locked: "Stop the other process first, or use another --data-dir",
   not_found: "Check the name",

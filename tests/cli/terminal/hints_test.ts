@@ -91,3 +91,9 @@ Deno.test("findHint() suggests a repair of a damaged archive before a restore th
   // No repair makes an archive reach further back.
   assert.doesNotMatch(hint("not_found", "restore_time"), repair);
 });
+
+Deno.test("findHint() does not promise that a deleted queue or cursor resumes", () => {
+  const error = new ProglogError("fenced", 'Queue "mail" was deleted');
+  assert.match(findHint(error, "work"), /repeats all jobs/);
+  assert.match(findHint(error, "consume"), /unless the cursor was deleted/);
+});

@@ -514,7 +514,7 @@ async function restoreSelected(
     printNotice(
       `${name} has the positions of ${
         formatNames(readers, readers.length)
-      }. A reader repeats what it had processed but not committed`,
+      }, which count toward their lag. A reader repeats what it had processed but not committed`,
     );
   }
   if (report !== undefined) printLine(ACCESS_KEPT);

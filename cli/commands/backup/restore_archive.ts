@@ -114,7 +114,8 @@ export async function restoreArchive(
     else for (const line of formatResult(options, result)) printEscaped(line);
     if (result.holdError !== undefined) printNotice(formatHoldWarning(result));
     warnOfOwner(options.directory, [
-      { url: source.url, prefix: clusterId },
+      // With a destination, the source is only read.
+      ...destination ? [] : [{ url: source.url, prefix: clusterId }],
       { url: options.address.url, prefix: result.clusterId },
     ]);
   } finally {
@@ -224,6 +225,9 @@ async function printPlan(
     });
   }
   printEscaped(`cluster ${clusterId}: ${describeRanges(ranges)}`);
+  printEscaped(
+    "the dry run does not read the packs or the other states; `proglog backup verify --deep` finds damage in those",
+  );
   for (const line of formatRestoredAccess(sections.access)) printEscaped(line);
   for (const line of formatLost(preview)) printEscaped(line);
   printEscaped(

@@ -101,7 +101,7 @@ function getRemedy(
     case "damaged_pack":
       return storage?.archive === undefined
         ? "It copies packs from nodes that have them. If every node lacks one, run `proglog repair accept-loss`"
-        : "Run `proglog backup verify --deep` to list the affected records, then restore the objects or run `proglog repair accept-loss`";
+        : "Run `proglog backup verify --deep` to list the affected records, then restore the objects, and wait a minute for this report to end. If they are lost, run `proglog repair accept-loss`";
     case "archive":
       return findArchiveRemedy(storage?.backup?.problem) ??
         "The backup resumes automatically when the cause is fixed. Until then, archived records may be unreadable, adding a job with an ID can fail, and waiting jobs and schedules can stall";

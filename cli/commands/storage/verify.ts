@@ -95,6 +95,9 @@ function formatReport(
   const verdict = deep
     ? "the archive is intact"
     : "no object is missing or truncated";
+  const caveat = deep || report.restorableToMs === 0
+    ? ""
+    : ", unless an object is damaged inside, which only --deep checks";
   const { problems, problemCount, packCount, tailCount } = report;
   return [
     ...problems.flatMap((problem) => formatProblem(problem, describe)),
@@ -103,7 +106,7 @@ function formatReport(
       formatSize(report.sizeBytes)
     }; packs: ${packCount}, restore points: ${report.restorePointCount}, tail objects: ${tailCount}`,
     problemCount === 0
-      ? `${verdict}; ${formatRestorableRange(report)}`
+      ? `${verdict}; ${formatRestorableRange(report)}${caveat}`
       : `the archive has ${problemCount} ${
         problemCount === 1 ? "problem" : "problems"
       }. The leader replaces the objects whose contents it still has, so repeat this command in a minute`,

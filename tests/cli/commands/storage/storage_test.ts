@@ -246,7 +246,14 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
   const bytes = Deno.readFileSync(pack);
   bytes[20]! ^= 1;
   Deno.writeFileSync(pack, bytes);
-  assert.equal((await verify()).code, 0);
+  const shallow = await verify();
+  assert.equal(shallow.code, 0);
+  assert.match(
+    shallow.out,
+    /can restore .*, unless an object is damaged inside/,
+  );
+  const plan = await proglog(["restore", `file://${path}`, "--dry-run"]);
+  assert.match(plan.out, /the dry run does not read the packs/);
   const damaged = await verify("--deep", "--json");
   assert.equal(damaged.code, 1);
   assert.equal(JSON.parse(damaged.out).problems[0].kind, "damaged");

@@ -11,12 +11,17 @@ import { explainStorage } from "./storage_explanations.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 import type { Explanation } from "./explanation.ts";
 import { explainLeaderChange, toLeaderChange } from "./election_causes.ts";
-import { explainRejectedAppends, explainStalls } from "./node_explanations.ts";
+import {
+  explainRejectedAppends,
+  explainStalls,
+  omitStalledSyncs,
+} from "./node_explanations.ts";
 
 export type { Explanation };
 
 /** Returns an explanation for each incident in the timeline, oldest first. */
-export function explain(timeline: Timeline): Explanation[] {
+export function explain(merged: Timeline): Explanation[] {
+  const timeline = { ...merged, events: omitStalledSyncs(merged.events) };
   const terms = findLeaderTerms(timeline.events);
   const changes = terms.flatMap((term, n) => {
     const previous = terms[n - 1];

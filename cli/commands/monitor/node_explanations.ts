@@ -55,6 +55,31 @@ export function explainStalls(events: readonly TimelineEvent[]): Explanation[] {
   });
 }
 
+/**
+ * Returns the events without the slow syncs that a stall of their process explains.
+ * A sync that is in flight when the process is paused seems to take as long as the pause.
+ */
+export function omitStalledSyncs(
+  events: readonly TimelineEvent[],
+): TimelineEvent[] {
+  const stalls = events.filter(({ message }) =>
+    message === LOG_MESSAGES.processStalled
+  );
+  return events.filter((event) =>
+    event.message !== LOG_MESSAGES.slowSyncs ||
+    !stalls.some((stall) => coversSync(stall, event))
+  );
+}
+
+/** Reports whether a stall has taken up most of a slow sync. Both are logged when they end. */
+function coversSync(stall: TimelineEvent, sync: TimelineEvent): boolean {
+  const syncMs = Number(sync.fields["last_ms"]);
+  const stallMs = Number(stall.fields["took_ms"]);
+  const overlapMs = Math.min(stall.timeMs, sync.timeMs) -
+    Math.max(stall.timeMs - stallMs, sync.timeMs - syncMs);
+  return stall.node === sync.node && overlapMs > syncMs / 2;
+}
+
 function describeStall(
   { node, message, fields }: TimelineEvent,
 ): Pick<Explanation, "incident" | "cause"> | undefined {

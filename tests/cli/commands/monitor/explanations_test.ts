@@ -98,6 +98,14 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
       /^a was running, but could not reach a majority\. No log line shows/,
     ],
     [
+      "a pause that began during a sync",
+      [
+        [101, "a", "the process stood still", { took_ms: 2_950 }],
+        [101.001, "a", "syncs of the log are slow", { last_ms: 3_000 }],
+      ],
+      /^the process of a stalled/,
+    ],
+    [
       "a stalled disk",
       [
         [98, "a", "stepped down", { reason: "disk_stalled", term: 1 }],
@@ -331,6 +339,7 @@ Deno.test("explain() reports each stall without a leader change once", () => {
   });
   const events = [
     line(0, "the process stood still", { took_ms: 3_000 }),
+    line(0.001, "syncs of the log are slow", { last_ms: 3_050 }),
     line(5, "syncs of the log are slow", { last_ms: 2_000 }),
     line(15, "syncs of the log are slow", { last_ms: 1_500 }),
     line(25, "syncs of the log are slow", { last_ms: 210 }),

@@ -55,13 +55,15 @@ const GROUP_CHANGES: Readonly<Record<string, Describer>> = {
     `a reset ran on share group ${groupId}`,
 };
 
-/** The describers of renames, of changes of retention, and of pauses, by method. */
+/** The describers of renames, changes of retention, aborts and pauses, by method. */
 const SETTING_CHANGES: Readonly<Record<string, Describer>> = {
   "Logs.Rename": ({ name, newName }) =>
     `topic ${name} was renamed to ${newName}`,
   "Logs.Alter": (fields) => describeRetention(fields, readLogLimits(fields)),
   "Topics.Configure": (fields) =>
     describeRetention(fields, readTopicLimits(fields)),
+  "Transactions.AbortTransaction": ({ id }) =>
+    `an abort ran on transaction ${id}`,
   "Queues.PauseQueue": (fields) => `${describeQueue(fields)} was paused`,
   "Queues.ResumeQueue": (fields) => `${describeQueue(fields)} was resumed`,
 };
@@ -237,7 +239,7 @@ function describeTrimmed({ fields }: TimelineEvent): string {
     : `topic ${topic}`;
 }
 
-/** Returns an explanation for each rename, change of retention, pause and resumption. */
+/** Returns an explanation for each rename, change of retention, abort, pause and resumption. */
 export function explainSettingChanges(
   events: readonly TimelineEvent[],
 ): Explanation[] {

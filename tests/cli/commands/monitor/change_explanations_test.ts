@@ -6,6 +6,9 @@ import {
 } from "../../../../cli/commands/monitor/change_explanations.ts";
 import { Audit } from "../../../../net/agent/audit.ts";
 import { LOG_MESSAGES } from "../../../../net/telemetry/log_messages.ts";
+import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
+import { TransactionalProducer } from "../../../support/transactional_producer.ts";
+import { TestCluster } from "../../support/cluster.ts";
 import { withSecureCluster } from "../../support/secure_cluster.ts";
 
 Deno.test("doctor history names the user who trimmed a topic or a partition", () =>
@@ -226,3 +229,16 @@ Deno.test("doctor history lists changes of retention, renames, pauses and discar
     );
     assert.doesNotMatch(history, /kept/);
   }));
+
+Deno.test("doctor history lists the abort of a transaction", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  await cluster.create("pay");
+  const producer = await TransactionalProducer.start(kafka, "nightly");
+  await producer.send({ topic: "pay" }, ["debit"]);
+  await cluster.run("cluster transactions abort nightly --yes".split(" "));
+  const { out } = await cluster.run(["doctor", "history"]);
+  assert.match(out, /an abort ran on transaction nightly/);
+});

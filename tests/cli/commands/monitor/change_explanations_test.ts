@@ -137,7 +137,7 @@ Deno.test("doctor history lists a restore once, instead of its discards, pauses 
     await expect("backup restore $D/b.backup --topic mail=copy", /restored/);
     const listIncidents = async () =>
       (await expect("doctor history", /mail was paused/))
-        .match(/(?<=^\d\S+ \S+  ).*\bcopy\b.*/gm);
+        .match(/(?<=^\d\S+ \S+ {2}).*\bcopy\b.*/gm);
     assert.deepEqual(await listIncidents(), ["a restore ran on topic copy"]);
     await expect("queues resume copy", /resumed/);
     assert.deepEqual(await listIncidents(), [

@@ -14,8 +14,8 @@ export function formatClockHint(state: string, dueInMs: number): string {
 }
 
 /**
- * Reports whether the time for which a job has been due is known. It is not if a wrong
- * clock has put the job's append time in the future.
+ * Reports whether `elapsedMs` can be shown as the time for which a job has been due. It
+ * is far below 0 if a wrong clock has put the job's append time in the future.
  */
 export function isDueTimeKnown(elapsedMs: number): boolean {
   return elapsedMs >= -MINUTE_MS;

@@ -73,14 +73,6 @@ export function isRestored(
   return offset < (parseOrigin(labels?.[ORIGIN_LABEL])?.endOffset ?? 0);
 }
 
-/** Reports whether a restore or a copy may have appended the record at an offset. */
-function mayBeCopied(
-  labels: Readonly<Record<string, string>>,
-  offset: number,
-): boolean {
-  return offset < getCopiedEnd({ labels: new Map(Object.entries(labels)) });
-}
-
 /**
  * Returns the event that the append time of a job records, if that is a restore or a copy.
  * For a dead letter, `offset` and `log` are those of the letter.
@@ -105,5 +97,8 @@ export function findCopyEvent(
   }
   if (isRestored(log.labels, offset)) return "restored";
   // The target of a copy may have records of its own. A copied record has a timestamp.
-  return hasTimestamp && mayBeCopied(log.labels, offset) ? "copied" : undefined;
+  const labels = new Map(Object.entries(log.labels));
+  return hasTimestamp && offset < getCopiedEnd({ labels })
+    ? "copied"
+    : undefined;
 }

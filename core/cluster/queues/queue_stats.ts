@@ -69,7 +69,8 @@ export interface OldestJob {
   readonly ageMs: number;
   /**
    * A lower bound on the age in milliseconds, which may be 0. It is set only if `ageMs` is
-   * not exact, because the record is archived or its time is in the future.
+   * not exact, because the record is archived, restored or copied, or its time is in the
+   * future.
    */
   readonly ageMinMs?: number | undefined;
   /**

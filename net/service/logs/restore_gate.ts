@@ -4,7 +4,8 @@
  * without its restored position would start from the beginning.
  *
  * The restore itself appends with an expected offset and reads single logs without a cursor,
- * neither of which passes this gate. It creates readers and schedules as the topic's creator.
+ * neither of which passes this gate. It may create readers and schedules, because its user
+ * has created the topic.
  */
 import { describeLog } from "../../../core/cluster/logs/log_descriptions.ts";
 import { isBeingRestored } from "../../../core/cluster/logs/retention_pause.ts";

@@ -21,7 +21,7 @@ import type { Timeline, TimelineEvent } from "./timeline.ts";
 import type { Explanation } from "./explanation.ts";
 import {
   isDiskRejection,
-  parseDiskProblem,
+  parseRejection,
   SLOW_SYNC_THRESHOLD_MS,
 } from "./node_explanations.ts";
 
@@ -601,7 +601,7 @@ function detectDiskProblem(
   if (isFull || diskFullEvent !== undefined && !isUnrelatedToDisk) {
     const problem = diskFullEvent === undefined
       ? ""
-      : `: ${parseDiskProblem(diskFullEvent)}`;
+      : `: ${parseRejection(diskFullEvent)}`;
     return {
       cause: `the disk of ${oldLeader} stopped accepting records${problem}`,
       evidence: diskFullEvent === undefined

@@ -1,4 +1,6 @@
 /** Finds the periods in which a node rejected appends or stalled, in its log events. */
+import { parseFullFollowers } from "../../../core/text/full_disks.ts";
+import { parseStopReason } from "../../../core/text/stopped_replicas.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import type { TimelineEvent } from "./timeline.ts";
 import type { Explanation } from "./explanation.ts";
@@ -27,15 +29,15 @@ export function explainRejectedAppends(
   const rejectingNodes = new Set<string>();
   const startsRejectionPeriod = (event: TimelineEvent) => {
     if (!READINESS_MESSAGES.has(event.message)) return false;
-    const isNew = isDiskRejection(event) && !rejectingNodes.has(event.node);
-    if (isDiskRejection(event)) rejectingNodes.add(event.node);
+    const isNew = isRejection(event) && !rejectingNodes.has(event.node);
+    if (isRejection(event)) rejectingNodes.add(event.node);
     else rejectingNodes.delete(event.node);
     return isNew;
   };
   return events.filter(startsRejectionPeriod).map((event) => ({
     timeMs: event.timeMs,
     incident: `${event.node} could not accept appends`,
-    cause: parseDiskProblem(event),
+    cause: parseRejection(event),
     evidence: [event],
   }));
 }
@@ -101,16 +103,25 @@ function describeStall(
     : undefined;
 }
 
-/** Reports whether an event says that a node's disk rejects appends. */
-export function isDiskRejection({ message, fields }: TimelineEvent): boolean {
+/** Reports whether an event says that a node rejects appends because of its own disk. */
+export function isDiskRejection(event: TimelineEvent): boolean {
+  if (!isRejection(event)) return false;
+  const reason = parseRejection(event);
+  return parseStopReason(reason) === undefined &&
+    parseFullFollowers(reason) === undefined;
+}
+
+/** Reports whether an event says that a node rejects appends, for any reason. */
+function isRejection({ message, fields }: TimelineEvent): boolean {
   return (message === LOG_MESSAGES.notReady ||
     message === LOG_MESSAGES.checksFailing) &&
     String(fields["problem"]).includes("disk_writable: ");
 }
 
-/** Returns the description of the disk in an event that `isDiskRejection` accepts. */
-export function parseDiskProblem({ fields }: TimelineEvent): string {
-  const problems = String(fields["problem"]).split("; ");
+/** Returns the reason in an event that says that a node rejects appends. */
+export function parseRejection({ fields }: TimelineEvent): string {
+  // A reason may contain the separator too, but only a check's name has an underscore.
+  const problems = String(fields["problem"]).split(/; (?=[a-z]+_[a-z_]+: )/);
   const diskProblem = problems.find((text) =>
     text.startsWith("disk_writable: ")
   );

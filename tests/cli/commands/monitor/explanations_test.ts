@@ -121,6 +121,18 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
       ],
       /^the disk of a stopped accepting records: No space left/,
     ],
+    ...[
+      "Cannot append: no majority has space; the disk is full on b, c",
+      "The agent is stopping",
+      "This node has stopped serving: another node has its ID",
+    ].map((problem): [string, Line[], RegExp] => [
+      `that the disk is not the cause of "${problem}"`,
+      [
+        [98, "a", "not ready", { problem: `disk_writable: ${problem}` }],
+        [98.5, "a", "stepped down", { reason: "higher_term", term: 1 }],
+      ],
+      /^(?!the disk of a)/,
+    ]),
     [
       "a disk that is low on space",
       [[98, "a", "left the lead to a node with a better disk", {

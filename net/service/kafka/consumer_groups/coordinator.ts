@@ -138,6 +138,10 @@ export class Coordinator {
    * not commit that position, but join again and resume from the last commit.
    */
   #removesStoredMembers = false;
+  /** The groups whose removed members are still in the replicated state. */
+  readonly #unstoredRemovals = new Set<ActiveGroup>();
+  /** Resolves when `#activateAll` has ended. */
+  #activation: Promise<void> | undefined;
   #nextTicket = 0;
   #cancelLoadRetry: (() => void) | undefined;
   #isClosed = false;
@@ -358,6 +362,22 @@ export class Coordinator {
     }
   }
 
+  /**
+   * Waits until the members that were removed after a loss of history have left the
+   * replicated state. Resolves to false if a store has failed, which its group retries,
+   * or if this node does not coordinate.
+   */
+  async confirmRemovals(): Promise<boolean> {
+    if (!this.#load()) return false;
+    const term = this.#leaderTerm!;
+    await this.#activation;
+    await Promise.all(
+      [...this.#unstoredRemovals].map(({ storeEnded }) => storeEnded),
+    );
+    return !term.aborted && !this.#isClosed &&
+      this.#unstoredRemovals.size === 0;
+  }
+
   get #nowMs(): number {
     return this.#options.clock.monotonicMs();
   }
@@ -373,7 +393,9 @@ export class Coordinator {
     confirmed.addEventListener("abort", () => this.#unload(), { once: true });
     this.#isActivating = true;
     this.#removesStoredMembers = this.#options.hasLostHistory?.() ?? false;
-    void this.#options.timeSlicer.run(this.#activateAll(confirmed));
+    this.#activation = this.#options.timeSlicer.run(
+      this.#activateAll(confirmed),
+    );
     return true;
   }
 
@@ -397,6 +419,7 @@ export class Coordinator {
           const identities = stored.generation.members
             .map(({ id, instanceId }) => ({ memberId: id, instanceId }));
           group.machine.leave(identities, this.#nowMs);
+          this.#unstoredRemovals.add(group);
         }
         this.#flush(group);
       }
@@ -499,6 +522,7 @@ export class Coordinator {
     group.cancelTimer?.();
     this.#budget.add(group.owner, { groups: -1, bytes: -group.sizeBytes });
     this.#groups.delete(group.id);
+    this.#unstoredRemovals.delete(group);
   }
 
   #createContext({ owner }: ActiveGroup): RequestContext {
@@ -581,6 +605,7 @@ export class Coordinator {
     const { id: groupId, owner, machine } = group;
     const finish = (error?: ProglogError) => {
       if (this.#groups.get(groupId) !== group) return;
+      if (error === undefined) this.#unstoredRemovals.delete(group);
       machine.finishStore(error ? "failed" : "stored", this.#nowMs);
       this.#flush(group, error);
     };

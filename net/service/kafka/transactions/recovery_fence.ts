@@ -47,6 +47,8 @@ export interface FencedGroup {
   readonly clock: Clock;
   readonly random: Random;
   readonly producerIds: ProducerIdIssuer;
+  /** The coordinator of consumer groups, which removes their members if the fence is due. */
+  readonly coordinator: { confirmRemovals(): Promise<boolean> };
   /** Logs a warning for the operator. */
   readonly warn?:
     | ((message: string, fields?: Record<string, string | number>) => void)
@@ -117,6 +119,7 @@ export class RecoveryFence {
       ? "restore, recover, fork or accepted loss"
       : "forced election";
     await this.#abortAll(term);
+    await this.#confirmRemovals();
     await this.#reserveLabel(term);
     const evicted = await this.#evictAll(term);
     const issuedBeforeMs = chooseFenceTimeMs(evicted, clock.wallMs());
@@ -140,6 +143,19 @@ export class RecoveryFence {
     // A batch that followed the eviction of its producer would be visible.
     await this.#batches.drained;
     await this.#execute(term, { kind: "abort_all" });
+  }
+
+  /**
+   * Waits until the removal of the groups' members is stored, because a later leader
+   * repeats it only while the fence is due. Rejects with `overloaded`, which clients
+   * retry, if it is not stored.
+   */
+  async #confirmRemovals(): Promise<void> {
+    if (await this.#raftGroup.coordinator.confirmRemovals()) return;
+    throw new ProglogError(
+      "overloaded",
+      "Cannot fence the transactional IDs: the removal of the members of consumer groups is not stored yet",
+    );
   }
 
   /**

@@ -1,7 +1,9 @@
 /** Tests that every transactional producer is fenced when history may have been lost. */
 import assert from "node:assert/strict";
 import { createLabelCommand } from "../../../../core/cluster/features/feature_state.ts";
+import { CONSUMER_GROUPS } from "../../../../core/cluster/section_tags.ts";
 import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
+import { ProglogError } from "../../../../core/errors.ts";
 import { LOG_LABELS_MAX } from "../../../../core/limits.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { INIT_PRODUCER_ID } from "../../../../net/protocol/kafka/messages/records.ts";
@@ -23,6 +25,38 @@ async function commit(broker: TestBroker, options) {
   const producer = await open(broker, options);
   assert.equal(await producer.end("commit"), 0);
   return producer;
+}
+
+/** Stores the group "g" with the member "m". */
+async function storeMember(broker: TestBroker): Promise<void> {
+  const member = {
+    id: "m",
+    clientId: "",
+    clientHost: "",
+    sessionTimeoutMs: 60_000,
+    rebalanceTimeoutMs: 60_000,
+    metadata: new Uint8Array(),
+    assignment: new Uint8Array(),
+  };
+  const generation = {
+    id: 1,
+    protocolType: "consumer",
+    protocolName: "range",
+    leaderId: "m",
+    members: [member],
+  };
+  await broker.settled(
+    saveGeneration(broker.group, { groupId: "g", owner: "", generation }),
+  );
+}
+
+/** Returns the error of a commit by the member of `storeMember`, if any. */
+async function checkCommit(broker: TestBroker): Promise<string | undefined> {
+  await broker.settled(broker.group.leaderTerm.confirm());
+  return broker.group.coordinator.checkCommit("g", {
+    generationId: 1,
+    memberId: "m",
+  });
 }
 
 testBroker(
@@ -98,33 +132,11 @@ for (const hasLostHistory of [false, true]) {
       hasLostHistory ? "after" : "without"
     } a loss of history`,
     async (broker) => {
-      const member = {
-        id: "m",
-        clientId: "",
-        clientHost: "",
-        sessionTimeoutMs: 60_000,
-        rebalanceTimeoutMs: 60_000,
-        metadata: new Uint8Array(),
-        assignment: new Uint8Array(),
-      };
-      const generation = {
-        id: 1,
-        protocolType: "consumer",
-        protocolName: "range",
-        leaderId: "m",
-        members: [member],
-      };
-      await broker.settled(
-        saveGeneration(broker.group, { groupId: "g", owner: "", generation }),
-      );
+      await storeMember(broker);
       if (hasLostHistory) await requestFence(broker);
       const { broker: next } = await failOver(broker);
-      await next.settled(next.group.leaderTerm.confirm());
       assert.equal(
-        next.group.coordinator.checkCommit("g", {
-          generationId: 1,
-          memberId: "m",
-        }),
+        await checkCommit(next),
         hasLostHistory ? "unknown_member" : undefined,
       );
       await next.world.time.run(500);
@@ -136,6 +148,65 @@ for (const hasLostHistory of [false, true]) {
     },
   );
 }
+
+/** Passes the commands for consumer groups to `execute` instead of the replica. */
+function interceptGroupCommands(
+  { node: { replica } }: TestBroker,
+  execute: () => Promise<never>,
+): () => void {
+  const original = replica.execute.bind(replica);
+  replica.execute = (command) =>
+    command.section === CONSUMER_GROUPS ? execute() : original(command);
+  return () => replica.execute = original;
+}
+
+/** Rejects like a command that the leader did not accept. */
+function rejectCommand(): Promise<never> {
+  return Promise.reject(
+    new ProglogError("unavailable", "The test rejects the command"),
+  );
+}
+
+for (
+  const [state, execute] of [
+    ["is in flight", () => new Promise<never>(() => {})],
+    ["has failed", rejectCommand],
+  ] as const
+) {
+  testBroker(
+    `RecoveryFence stays due for the next leader while the removal of members ${state}`,
+    async (broker) => {
+      await commit(broker, {});
+      await storeMember(broker);
+      await requestFence(broker);
+      interceptGroupCommands(broker, execute);
+      assert.equal(await checkCommit(broker), "unknown_member");
+      const expiry = new TransactionExpiry(broker.group, assert.ifError);
+      await broker.world.time.run(1_500);
+      expiry.stop();
+      const { broker: next } = await failOver(broker);
+      assert.equal(await checkCommit(next), "unknown_member");
+    },
+  );
+}
+
+testBroker(
+  "RecoveryFence admits producers once a failed removal of members is stored",
+  async (broker) => {
+    await storeMember(broker);
+    await requestFence(broker);
+    const stopIntercepting = interceptGroupCommands(broker, rejectCommand);
+    assert.equal(
+      await new TransactionalProducer(broker).init(),
+      KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
+    );
+    stopIntercepting();
+    await broker.world.time.run(3_000);
+    await commit(broker, {});
+    const { generation } = broker.node.replica.sections.consumerGroups.get("g");
+    assert.deepEqual(generation.members, []);
+  },
+);
 
 testBroker("RecoveryFence aborts a batch that is in flight", async (broker) => {
   delayBatches(broker);

@@ -189,6 +189,11 @@ export const FEATURES = {
     version: "0.9.0",
     name: "lifetimes that elections do not shorten",
   },
+  fenceWithoutTransactions: {
+    level: 15,
+    version: "0.9.0",
+    name: "the recovery fence of a cluster without transactions",
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

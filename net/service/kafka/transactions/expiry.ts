@@ -4,6 +4,7 @@
  * neither an election nor a step of the wall clock aborts a transaction. It also starts
  * a recovery fence that is due.
  */
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import type { Transaction } from "../../../../core/cluster/transactions/types.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import { checkStateComplete } from "../../replica.ts";
@@ -49,9 +50,20 @@ export class TransactionExpiry {
     const { scheduler, replica } = this.#raftGroup;
     return scheduler.after(CHECK_INTERVAL_MS, () => {
       this.#cancelTimer = this.#schedule();
-      if (!replica.transactions.isInUse || !replica.isLeader) return;
+      if (!replica.isLeader || !this.#hasWork) return;
       if (!this.#isChecking) this.#check().catch(this.#fail);
     });
+  }
+
+  /**
+   * Whether a check is needed. A fence must also end in a cluster without transactions,
+   * because every new leader removes the members of consumer groups while it is due.
+   */
+  get #hasWork(): boolean {
+    const { replica, transactions } = this.#raftGroup;
+    if (replica.transactions.isInUse) return true;
+    return replica.features.level >= FEATURES.fenceWithoutTransactions.level &&
+      transactions.recoveryFence.isDue;
   }
 
   async #check(): Promise<void> {

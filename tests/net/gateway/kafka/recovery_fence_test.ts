@@ -1,5 +1,6 @@
 /** Tests that every transactional producer is fenced when history may have been lost. */
 import assert from "node:assert/strict";
+import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { createLabelCommand } from "../../../../core/cluster/features/feature_state.ts";
 import { CONSUMER_GROUPS } from "../../../../core/cluster/section_tags.ts";
 import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
@@ -148,6 +149,35 @@ for (const hasLostHistory of [false, true]) {
     },
   );
 }
+
+testBroker(
+  "TransactionExpiry ends a fence without transactions, so that later leaders keep the members",
+  async (broker) => {
+    await broker.settled(
+      broker.node.replica.featureGate.require(
+        FEATURES.fenceWithoutTransactions,
+      ),
+    );
+    await requestFence(broker);
+    const expiry = new TransactionExpiry(broker.group, assert.ifError);
+    await broker.world.time.run(1_500);
+    expiry.stop();
+    await storeMember(broker);
+    const { broker: next } = await failOver(broker);
+    assert.equal(await checkCommit(next), undefined);
+  },
+);
+
+testBroker(
+  "TransactionExpiry leaves a fence without transactions due below feature level 15",
+  async (broker) => {
+    await requestFence(broker);
+    const expiry = new TransactionExpiry(broker.group, assert.ifError);
+    await broker.world.time.run(1_500);
+    expiry.stop();
+    assert.ok(broker.group.transactions.recoveryFence.isDue);
+  },
+);
 
 /** Passes the commands for consumer groups to `execute` instead of the replica. */
 function interceptGroupCommands(

@@ -234,10 +234,11 @@ export async function* consumeBatches(
         retry.errorToReport(asProglogError(error)),
         options,
       );
+      const { log } = options;
       const explainedFailure = progress.hasStarted
-        ? explainDeletedRecords(failure, options.log)
+        ? explainLostRecords(explainDeletedRecords(failure, log), log)
         : failure;
-      await retry.backOff(toRetriable(explainedFailure, progress));
+      await retry.backOff(explainedFailure);
     }
   }
 }
@@ -312,18 +313,24 @@ function checkOrder(batch: ConsumeBatch, progress: ConsumerProgress): void {
 }
 
 /**
- * Converts `offset_out_of_range` from a lagging server into a retryable error.
- * Every record already read is committed, so a server whose log ends earlier
- * will catch up.
+ * Returns a more descriptive error if the log ends before the position of a consumer
+ * that has started. Otherwise it returns `error` unchanged.
+ *
+ * A node passes a read barrier before it rejects such an offset, so the cause is not
+ * lag. A retry would wait until new records have reused the offsets, and skip them.
  */
-function toRetriable(
-  error: ProglogError,
-  progress: ConsumerProgress,
-): ProglogError {
-  const hasReadRecords = progress.stableOffset > 0;
-  const isBeyondEnd = error.code === "offset_out_of_range" &&
-    Number(error.details["highest_offset"]) < progress.offset;
-  return hasReadRecords && isBeyondEnd ? laggingError(progress) : error;
+function explainLostRecords(error: ProglogError, log: string): ProglogError {
+  const { code, details } = error;
+  const isBeyondEnd = code === "offset_out_of_range" &&
+    Number(details["offset"]) > Number(details["highest_offset"]) + 1;
+  if (!isBeyondEnd) return error;
+  return new ProglogError(
+    code,
+    `Cannot continue reading topic "${
+      log || "default"
+    }": the cluster has lost records that were already read, as after a forced election; ${error.message}`,
+    { details, cause: error },
+  );
 }
 
 /**

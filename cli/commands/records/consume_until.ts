@@ -3,7 +3,6 @@
  * then reads what remains, so that it ends on an idle log and omits no backlog. The
  * caller discards the records with later append times.
  */
-import { isProglogError } from "../../../core/errors.ts";
 import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
 import type {
   ConsumeBatch,
@@ -43,16 +42,9 @@ export async function* followLogUntil(
         options.onStart?.();
       },
     });
-  try {
-    for await (const batch of followUntil(read, range, untilMs)) {
-      offset = offsetAfter(batch);
-      yield batch;
-    }
-  } catch (error) {
-    // A lagging server may end before the position, and then has nothing to add.
-    const isPastEnd = isProglogError(error, "offset_out_of_range") &&
-      offset !== undefined && Number(error.details["highest_offset"]) < offset;
-    if (!isPastEnd) throw error;
+  for await (const batch of followUntil(read, range, untilMs)) {
+    offset = offsetAfter(batch);
+    yield batch;
   }
 }
 

@@ -304,9 +304,9 @@ Deno.test("consume() resumes at the next offset on another server", async () => 
 });
 
 for (
-  const [what, lagsAt, streamCount] of [
-    ["waits for a server that lags behind the records already read", 2, 3],
-    ["does not end early when it resumes on a lagging server", 7, 2],
+  const [what, lagsAt] of [
+    ["waits for a server that lags behind the records already read", 2],
+    ["does not end early when it resumes on a lagging server", 7],
   ] as const
 ) {
   Deno.test(`consume() ${what}`, async () => {
@@ -318,12 +318,17 @@ for (
         if (++reads === 5) b.kill();
       };
       c.lagsAt = lagsAt;
+      // A node that lacks the requested offset catches up at a read barrier.
+      c.readBarrier = () => {
+        c.lagsAt = Infinity;
+        return Promise.resolve();
+      };
       cluster.node("a").isReachable = false;
       let streams = 0;
       const original = c.group.log;
       Object.assign(c.group, {
         log: (name: string) => {
-          if (++streams === streamCount) c.lagsAt = Infinity;
+          if (++streams === 2) c.lagsAt = Infinity;
           return original(name);
         },
       });
@@ -334,6 +339,24 @@ for (
     });
   });
 }
+
+Deno.test("consume() fails if the cluster has lost records that it has read", async () => {
+  await withCluster(async (cluster, client) => {
+    await fill(cluster);
+    const b = cluster.node("b");
+    let reads = 0;
+    b.beforeRead = () => {
+      if (++reads < 5) return;
+      b.kill();
+      // As after a forced election, not even a read barrier finds the records.
+      for (const name of ["a", "c"]) cluster.node(name).lagsAt = 2;
+    };
+    await assert.rejects(consume(client, { start: "earliest" }), {
+      code: "offset_out_of_range",
+      message: /the cluster has lost records that were already read/,
+    });
+  });
+});
 
 Deno.test("consume() fails for an offset beyond the end of the log", async () => {
   await withCluster(async (cluster, client) => {

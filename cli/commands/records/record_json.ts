@@ -7,6 +7,7 @@ import { Buffer } from "node:buffer";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { JOB_ID_BYTES_MAX, PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
+import { JOB_ID_HEADER } from "../../../core/log/record/job_headers.ts";
 import { type NewRecord } from "../../../core/log/record/record.ts";
 import {
   encodeLatin1,
@@ -57,6 +58,7 @@ export class JsonRecordParser {
   #openObject: OpenObject | undefined;
   #hasCheckedBase64: boolean;
   #hasWarnedOfSeconds = false;
+  #hasWarnedOfJobId = false;
 
   constructor({ isBase64 = false, warn, onRecord }: JsonRecordParserOptions) {
     this.#onRecord = onRecord;
@@ -113,6 +115,7 @@ export class JsonRecordParser {
         unknownFieldHint: "without --json-input the whole line is the value",
       });
       this.#onRecord?.(record, fields["partition"] ?? undefined);
+      this.#warnIfJobId(record, source);
       // Only the output of a consumer has an offset.
       if ("offset" in fields) this.#warnIfBase64(fields, source);
       else {
@@ -149,6 +152,15 @@ export class JsonRecordParser {
     if ("append_time_ms" in fields || !isBase64OfText(fields["value"])) return;
     this.#warn(
       `the value on line ${line} looks like base64 and is stored as written; --json-base64 decodes it`,
+    );
+  }
+
+  #warnIfJobId({ headers = [] }: NewRecord, { line }: InputLocation): void {
+    if (this.#hasWarnedOfJobId) return;
+    if (!headers.some(({ name }) => name === JOB_ID_HEADER)) return;
+    this.#hasWarnedOfJobId = true;
+    this.#warn(
+      `the header ${JOB_ID_HEADER} on line ${line} gives its record no job ID; only --job-id and --job-id-field do`,
     );
   }
 

@@ -131,6 +131,15 @@ Deno.test("JsonRecordParser keeps a timestamp that looks like seconds and warns 
   assert.match(warnings.join(), /line 1 .* seconds/);
 });
 
+Deno.test("JsonRecordParser warns once that the header of a job ID gives a record no ID", () => {
+  const line =
+    '{"offset":4,"append_time_ms":1,"value":"x","headers":[{"name":"proglog-job-id","value":"d"}]}\n';
+  const { values, warnings } = readAll(line.repeat(2));
+  assert.deepEqual(values, ["x", "x"]);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0], /line 1 .* no job ID.*--job-id/);
+});
+
 Deno.test("JsonRecordParser uses the last of two equal fields and warns once", () => {
   const { values, warnings } = readAll('{"value":"a","value":"b"}\n'.repeat(2));
   assert.deepEqual(values, ["b", "b"]);

@@ -61,6 +61,7 @@ import {
   readMode,
   runPlan,
 } from "../../shared/plan.ts";
+import { formatNames } from "../../text/names.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatAge, formatLocalSeconds } from "../../text/times.ts";
 import { parseKeyValue } from "../../text/units.ts";
@@ -301,6 +302,7 @@ export function renameCommand(): AnyCommand {
       const info = await withClient(options, async (client) => {
         const renamed = await client.logs.rename(log, newName);
         await reportDeadLetters(client, { log, newName });
+        await reportSchedules(client, newName);
         return renamed;
       });
       if (options.json) printJson(logToJson(info));
@@ -328,6 +330,27 @@ async function reportDeadLetters(
         `its dead jobs are in ${wanted}, with any that a deleted topic ${log} had left`,
       );
     }
+  } catch (error) {
+    // The rename has succeeded, and the caller may not be allowed to look.
+    if (!isProglogError(error)) throw error;
+  }
+}
+
+/** Names the schedules that have moved with a renamed topic. */
+async function reportSchedules(
+  { queues }: ProglogClient,
+  topic: string,
+): Promise<void> {
+  try {
+    const ids = (await queues.schedules(topic)).map(({ id }) => id);
+    if (ids.length === 0) return;
+    printNotice(
+      `these schedules now add their jobs to ${topic}: ${
+        formatNames(ids, ids.length)
+      }. To stop one, run \`${
+        formatCommand("queues schedule", [topic])
+      } ID --delete\``,
+    );
   } catch (error) {
     // The rename has succeeded, and the caller may not be allowed to look.
     if (!isProglogError(error)) throw error;

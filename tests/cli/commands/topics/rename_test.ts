@@ -33,3 +33,13 @@ Deno.test("a rename warns only if it leaves the dead letters behind", async () =
     /b\.dead was not renamed/,
   );
 });
+
+Deno.test("a rename names the schedules that keep adding jobs to the topic", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.run("topics create mail".split(" "));
+  await cluster.run("queues set mail".split(" "));
+  await cluster.run("queues schedule mail hourly x --every 1h".split(" "));
+  const { err } = await cluster.run("topics rename mail old".split(" "));
+  assert.match(err, /now add their jobs to old: hourly\./);
+  assert.match(err, /`proglog queues schedule old ID --delete`/);
+});

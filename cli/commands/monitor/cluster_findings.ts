@@ -311,9 +311,12 @@ function checkNode(
       }${networkNote}`,
     )];
   }
-  // The lack of a leader is a finding of its own, so omit the checks that only repeat it.
+  // The lack of a leader and a full disk are findings of their own, so omit the checks
+  // that only repeat them.
   const failedChecks = status.failedChecks.filter(({ name, problem }) =>
-    hasLeader(snapshot) || (name !== "caught_up" && problem !== "no leader")
+    name === "caught_up"
+      ? hasLeader(snapshot) && !hasFullDisk(status)
+      : hasLeader(snapshot) || problem !== "no leader"
   );
   const problems = checkNodeStatus({ ...status, failedChecks }, nowMs);
   const findings = toFindings(name, status, problems);

@@ -92,23 +92,35 @@ async function runSearches(
   return diagnoses;
 }
 
+/** Returns a notice for the first late job, which counts the others that it has seen. */
 async function findLateJob(
   { queues }: ProglogClient,
   { queue, state }: Search,
   nowMs: number,
 ): Promise<Diagnosis | undefined> {
+  let first: Diagnosis | undefined;
+  let otherCount = 0;
   let count = 0;
   try {
     const filter = { log: queue.log, queue: queue.queue, state };
     for await (const job of queues.jobs(filter)) {
       const diagnosis = judgeJob(job, queue, nowMs);
-      if (diagnosis !== undefined || ++count === JOBS_MAX) return diagnosis;
+      if (diagnosis !== undefined && first !== undefined) otherCount++;
+      first ??= diagnosis;
+      if (++count === JOBS_MAX) break;
     }
   } catch (error) {
     // The time is up, or the queue was deleted or is denied to the user.
     if (!isProglogError(error)) throw error;
   }
-  return undefined;
+  if (first === undefined || otherCount === 0) return first;
+  const others = otherCount === 1
+    ? "1 more job is"
+    : `${otherCount} more jobs are`;
+  return {
+    ...first,
+    observation: `${first.observation}. At least ${others} affected`,
+  };
 }
 
 /** Returns a notice if a job is suspect. A producer or a worker may have chosen its due time. */

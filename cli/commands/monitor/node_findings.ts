@@ -3,7 +3,7 @@ import { RENEWAL_REMEDY } from "../../terminal/certificate_remedies.ts";
 import { unreachable } from "../../../core/assert.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { findArchiveRemedy } from "../../terminal/archive_remedies.ts";
-import type { NodeProblem } from "../../shared/node_problems.ts";
+import { hasFullDisk, type NodeProblem } from "../../shared/node_problems.ts";
 import type { Finding } from "./finding.ts";
 import { getTableRemedy } from "../../shared/table_usage.ts";
 import { formatCommand } from "../../text/command_line.ts";
@@ -43,8 +43,9 @@ function describeProblem({ kind, summary, detail }: NodeProblem): string {
 
 function getRemedy(
   { kind, table }: Pick<NodeProblem, "kind" | "table">,
-  { nodeName, storage, dataDirectory }: GetStatusResponse,
+  status: GetStatusResponse,
 ): string {
+  const { nodeName, storage, dataDirectory } = status;
   switch (kind) {
     case "certificate":
       return `${RENEWAL_REMEDY}. Nodes reload them without a restart`;
@@ -69,7 +70,9 @@ function getRemedy(
     case "records_complete":
       return "It fetches them from the leader. If every node lacks them, accept the loss with `proglog topics trim`";
     case "access_current":
-      return "Restore its contact with a leader, or repair its damage. To use its last rules, restart it with --access-max-age never";
+      return hasFullDisk(status)
+        ? "It serves requests again when its disk accepts writes"
+        : "Restore its contact with a leader, or repair its damage. To use its last rules, restart it with --access-max-age never";
     case "drained":
       return `Run \`${
         formatCommand("cluster drain", [nodeName])

@@ -167,6 +167,27 @@ Deno.test("findProblems() gives the end of the drain as the remedy for a drained
   assert.match(find("the agent is stopping"), /stopping\. Start it again/);
 });
 
+Deno.test("findProblems() traces the lag and the unconfirmed rules of a node to its full disk", () => {
+  const status = create(GetStatusResponseSchema, {
+    nodeName: "n1",
+    diskFreeBytes: 0n,
+    failedChecks: [
+      { name: "disk_writable", problem: "Cannot append: the disk is full" },
+      { name: "caught_up", problem: "it is behind" },
+      { name: "access_current", problem: "no leader has confirmed them" },
+    ],
+  });
+  const progress = { lagMs: 60_000n, lagRecords: 5n, silentMs: 0n };
+  const nodes = [{ name: "n1", role: "voter", status, progress }];
+  const findings = findProblems({ nodes, leader: "n2" } as never, 0)
+    .filter(({ node }) => node === "n1");
+  assert.equal(findings.length, 3);
+  assert.match(findings[0].problem, /disk is full/);
+  for (const { remedy } of findings.slice(1)) {
+    assert.match(remedy, /when its disk accepts writes$/);
+  }
+});
+
 Deno.test("findProblems() says that a voter with an empty data directory cannot vote", () => {
   const status = create(GetStatusResponseSchema, { diskFreeBytes: 10n ** 12n });
   for (const emptyStatus of [undefined, status]) {

@@ -18,6 +18,7 @@ Deno.test("doctor reports the jobs that got their due times from a clock that wa
     Date.now = () => now() + 45 * DAY_MS;
     cleanup.defer(() => Date.now = now);
     await bills.add("waits", { id: "c", delayMs: 60_000 });
+    await bills.add("waits", { id: "d", delayMs: 60_000 });
     const worker = mail.work(() => Promise.reject(new Error("refused")));
     await until(
       "the job has failed",
@@ -30,8 +31,9 @@ Deno.test("doctor reports the jobs that got their due times from a clock that wa
   assert.match(out, /queue mail: job 0 has failed, and is next due in 45 d/);
   assert.match(out, /`proglog queues retry mail 0`/);
   assert.match(out, /queue bills: job 1 was added by a clock that was ahead/);
+  assert.match(out, /is due in 45 d\. At least 1 more job is affected/);
   assert.match(out, /`proglog queues retry bills 1`/);
   await cluster.run("queues retry mail 0 --yes".split(" "));
-  await cluster.run("queues retry bills 1 --yes".split(" "));
+  await cluster.run("queues retry bills 1 2 --yes".split(" "));
   assert.doesNotMatch(await doctor(), /queue (mail|bills):/);
 });

@@ -68,13 +68,19 @@ export function readArchivedState(
   return replay(options, () => undefined);
 }
 
+/** The options of {@link findLastState}. */
+export interface StateSearchOptions extends RestoreReadOptions {
+  /** Called if missing or damaged objects end the search before the oldest restore point. */
+  readonly onGap?: (() => void) | undefined;
+}
+
 /**
  * Resolves to the last state up to the target that `isWanted` accepts, or to undefined
  * if the archive can restore none. It goes back one restore point at a time, up to `pointsMax`.
  */
 export async function findLastState(
   isWanted: (sections: Sections) => boolean,
-  options: RestoreReadOptions,
+  options: StateSearchOptions,
   pointsMax: number = Infinity,
 ): Promise<ArchivedState | undefined> {
   for (let { target } = options, count = 1;; count++) {
@@ -87,9 +93,12 @@ export async function findLastState(
     const index = foundIndex ??
       Math.min(state.plan.point.baseIndex, state.lastIndex - 1);
     target = { kind: "entry", index };
-    if (planRestore(state.survey.chains, target) === undefined) {
-      return undefined;
+    const { chains, listing } = state.survey;
+    if (planRestore(chains, target) !== undefined) continue;
+    if (listing.points.some(({ validIndex }) => validIndex <= index)) {
+      options.onGap?.();
     }
+    return undefined;
   }
 }
 

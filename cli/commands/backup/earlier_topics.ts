@@ -16,8 +16,10 @@ import {
   type ArchivedState,
   findFirstPoint,
   findLastState,
+  type StateSearchOptions,
 } from "../../../core/node/archived_state.ts";
 import { formatIsoTime } from "../../../core/text/iso_time.ts";
+import { printNotice } from "../../terminal/output.ts";
 import { formatRecordCount } from "../../text/units.ts";
 
 /** The number of restore points that are searched for a topic that was deleted earlier. */
@@ -79,7 +81,7 @@ export async function checkUnambiguous(
 /**
  * Resolves to the last state in which another topic had a name, shortly before the topic
  * in `state` got it, and to that successor. It goes by entries, because a clock may have
- * been wrong.
+ * been wrong. It prints a warning if damage ends the search early.
  */
 async function findEarlierState(
   state: ArchivedState,
@@ -107,8 +109,18 @@ async function findEarlierState(
     ...options,
     index,
     pointsMax,
+    onGap: () => warnOfGap(name),
   });
   return earlier && { earlier, successor: { partitions, sourceIndex } };
+}
+
+/** Prints the warning that the search for the earlier topics of a name is incomplete. */
+function warnOfGap(name: string): void {
+  printNotice(
+    `warning: cannot check whether an earlier topic had the name ${
+      quoteName(name)
+    }, because the archive cannot restore some earlier states. Check that this is the topic that you mean; \`proglog backup verify --deep\` lists the damage`,
+  );
 }
 
 /** Returns the entry as of which a log is being restored, or Infinity. */
@@ -171,10 +183,10 @@ function describeChoice(state: ArchivedState, name: string): string {
   }${rest} at ${formatIsoTime(timeMs)}`;
 }
 
-/** Like `findLastState`, from an entry. A state that cannot be restored counts as none. */
+/** Like `findLastState`, from an entry. A state that cannot be restored counts as a gap. */
 export function findRecentState(
   isWanted: (sections: Sections) => boolean,
-  { index, pointsMax, ...options }: RestoreReadOptions & {
+  { index, pointsMax, ...options }: StateSearchOptions & {
     readonly index: number;
     readonly pointsMax: number;
   },
@@ -183,6 +195,7 @@ export function findRecentState(
   return findLastState(isWanted, { ...options, target }, pointsMax)
     .catch((error) => {
       if (!isUnrestorable(error)) throw error;
+      options.onGap?.();
       return undefined;
     });
 }

@@ -4,12 +4,16 @@ import { existsSync } from "node:fs";
 import { waitFor } from "../../../combinations/support/wait.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
-Deno.test("restore URL --topic ignores the damage of states that it does not need", async () => {
+/** Restores a deleted topic after `damage` has changed every restore point but the last. */
+async function restoreAfter(
+  damage: (bytes: Uint8Array) => Uint8Array,
+): Promise<string> {
   await using cluster = await TestCluster.start();
   const { client } = cluster;
-  const run = async (line: string): Promise<void> => {
+  const run = async (line: string): Promise<string> => {
     const { code, err } = await cluster.run(line.split(" "));
     assert.equal(code, 0, err);
+    return err;
   };
   const directory = `${cluster.directory}/archive`;
   Deno.mkdirSync(directory);
@@ -31,11 +35,29 @@ Deno.test("restore URL --topic ignores the damage of states that it does not nee
     await waitFor(() => "a restore point", () => listPoints().length > count);
   }
   for (const path of listPoints().slice(0, -1)) {
-    const bytes = Deno.readFileSync(path);
-    bytes[bytes.length >> 1]! ^= 1;
-    Deno.writeFileSync(path, bytes);
+    Deno.writeFileSync(path, damage(Deno.readFileSync(path)));
   }
   await run("topics delete pay --yes");
-  await run(`backup restore file://${directory} --topic pay`);
+  const err = await run(`backup restore file://${directory} --topic pay`);
   assert.deepEqual(await cluster.values("pay"), ["a", "b", "c", "d"]);
+  return err;
+}
+
+const DAMAGES: Record<string, (bytes: Uint8Array) => Uint8Array> = {
+  corrupt: (bytes) =>
+    bytes.with(bytes.length >> 1, bytes[bytes.length >> 1]! ^ 1),
+  truncated: (bytes) => bytes.subarray(0, bytes.length >> 1),
+};
+
+for (const [kind, damage] of Object.entries(DAMAGES)) {
+  Deno.test(`restore URL --topic warns that ${kind} restore points may hide an earlier topic`, async () => {
+    assert.match(
+      await restoreAfter(damage),
+      /warning: cannot check whether an earlier topic had the name "pay"/,
+    );
+  });
+}
+
+Deno.test("restore URL --topic does not warn at the start of an intact archive", async () => {
+  assert.doesNotMatch(await restoreAfter((bytes) => bytes), /warning/);
 });

@@ -41,6 +41,7 @@ import {
   groupByTopic,
   type LogNameMapping,
   type LogSelection,
+  previewResume,
   restoreLogs,
   type RestoreLogsOptions,
   type SelectionContext,
@@ -578,6 +579,7 @@ async function runSelection(
 ): Promise<RetentionReport> {
   const { selections, status, isDryRun } = options;
   if (isDryRun) {
+    await previewResume(options, selections);
     previewLevelRaise(
       status,
       [

@@ -47,7 +47,6 @@ import { findLog } from "../copy/copy_side.ts";
 import {
   CopyTarget,
   formatPosition,
-  isLostPositionError,
   positionLabel,
   readPositions,
 } from "../copy/copy_target.ts";
@@ -71,6 +70,14 @@ import { restoreReaders } from "./restore_readers.ts";
 import { restoreQueueLimits, restoreQueues } from "./restore_queues.ts";
 import type { LedgerSummary } from "./read_ledger.ts";
 import { restoreJobEntries, restoreSchedules } from "./restore_ledger.ts";
+import {
+  checkNotShifted,
+  checkPosition,
+  checkResumable,
+  findLostPosition,
+  foreignRecordError,
+  unresumableError,
+} from "./resume_checks.ts";
 import { canPauseRetention } from "./retention_report.ts";
 import type { StoredJobs } from "./stored_jobs.ts";
 
@@ -310,11 +317,26 @@ export async function restoreLogs(
     async (error) => {
       const context = { ...options, selections };
       throw await findConcurrentRestore(context, error) ??
-        findLostPosition(selections, error) ?? error;
+        findLostPosition(selections.map(({ name }) => name), error) ?? error;
     },
   );
   await markFilled({ ...options, selections }, endOffsets);
   return await completeLogs(options, endOffsets);
+}
+
+/**
+ * Throws if `restoreLogs` would refuse to resume a log that an earlier run has created.
+ * It changes nothing.
+ */
+export async function previewResume(
+  { client, contents }: RestoreContext,
+  selections: readonly LogSelection[],
+): Promise<void> {
+  const filled = await findFilledLogs({ client, contents }, selections);
+  for (const { log, name } of selections) {
+    if (filled.has(name)) continue;
+    await checkResumable({ client, log: name }, log, toSourceId(contents, log));
+  }
 }
 
 /** Returns the error to report if another restore of the same logs has caused a failure. */
@@ -346,33 +368,6 @@ async function findConcurrentRestore(
     }
   }
   return undefined;
-}
-
-/** Returns the error to report if a trim has deleted the position of the restore. */
-function findLostPosition(
-  selections: readonly LogSelection[],
-  cause: unknown,
-): ProglogError | undefined {
-  const lost = selections.find(({ name }) => isLostPositionError(cause, name));
-  const reason = "the records that were restored last have been deleted";
-  return lost && unresumableError(lost.name, { code: "not_found", reason });
-}
-
-/** Returns the error for a topic that has changed so that its restore can never resume. */
-function unresumableError(
-  log: string,
-  { code, reason }: {
-    readonly code: ProglogError["code"];
-    readonly reason: string;
-  },
-): ProglogError {
-  return new ProglogError(
-    code,
-    `Cannot continue the restore of topic "${
-      parsePartition(log).topic
-    }": ${reason}. Delete the topic, and restore it again`,
-    { details: { kind: "restore_disturbed" } },
-  );
 }
 
 /** Describes a log, or returns undefined on a failure, which must not hide the caller's result. */
@@ -581,14 +576,6 @@ async function appendBatch(
 }
 
 /**
- * Throws if the records of another writer have moved the end of a target. That is possible
- * after `topics release`, and in a topic that the restore could not close.
- */
-function checkNotShifted({ endOffset, nextSourceOffset }: CopyTarget): void {
-  if (endOffset > nextSourceOffset) throw foreignRecordError(nextSourceOffset);
-}
-
-/**
  * If a target keeps offsets and ends within a batch, verifies that its last
  * record is from that batch. A record of another writer would hide the backup's
  * record at the same offset.
@@ -608,14 +595,6 @@ async function checkLastRecord(
     .find((record) => record !== undefined);
   if (original !== undefined && isCopyOf(copy, original)) return;
   throw foreignRecordError(offset);
-}
-
-function foreignRecordError(offset: number): ProglogError {
-  return new ProglogError(
-    "conflict",
-    `Cannot continue the restore: another writer appended to the restored topic near offset ${offset}. Stop that writer, and restore the topic under another name, or save its new records with \`proglog consume\` and delete it first`,
-    { details: { kind: "restore_disturbed" } },
-  );
 }
 
 /**
@@ -648,21 +627,7 @@ async function openRestoreTarget(
   if (position === undefined) {
     throw nameTakenError({ from: log.name, to: name });
   }
-  if (position.keepsOffsets && !allowsGaps(info)) {
-    throw new ProglogError(
-      "invalid_argument",
-      `Cannot restore the compacted topic "${log.name}": the leader runs a version before 0.4.0`,
-      { details: { kind: "older_agent" } },
-    );
-  }
-  if (
-    !position.keepsOffsets && position.endOffset !== position.nextSourceOffset
-  ) {
-    throw new ProglogError(
-      "conflict",
-      `Cannot resume the restore of topic "${name}": an earlier version began it with other offsets; delete the topic and restore it again`,
-    );
-  }
+  checkPosition(info, position, log.name);
   await reserveOffsets(client, info, getStartOffset(log));
   return await CopyTarget.resume({ ...side, info }, position);
 }

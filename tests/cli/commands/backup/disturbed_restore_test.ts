@@ -8,8 +8,11 @@ async function run(cluster: TestCluster, line: string): Promise<string> {
   return out + err;
 }
 
-/** Begins the restore of a topic, runs `change`, and resumes the restore. */
-async function resumeAfter(change: string, flags: readonly string[] = []) {
+/**
+ * Begins the restore of a topic, runs the commands of `change`, and resumes the restore.
+ * It asserts that a dry run predicts the outcome.
+ */
+async function resumeAfter(change: string) {
   await using source = await TestCluster.start();
   await run(source, "topics create pay --partitions 2");
   await run(source, "produce --topic pay --partition 1 a b c");
@@ -23,8 +26,11 @@ async function resumeAfter(change: string, flags: readonly string[] = []) {
   await cluster.client.cursors.put({ log: "blocker", cursor: "c", offset: 0 });
   assert.match((await cluster.run(restore.split(" "))).err, /did not complete/);
   await run(cluster, "topics delete blocker --yes");
-  await run(cluster, change);
-  const result = await cluster.run([...restore.split(" "), ...flags]);
+  for (const line of change.split("; ")) await run(cluster, line);
+  const predicted = await cluster.run([...restore.split(" "), "--dry-run"]);
+  const result = await cluster.run(restore.split(" "));
+  assert.equal(predicted.code, result.code, result.err);
+  if (result.code !== 0) assert.equal(predicted.err, result.err);
   await run(cluster, "topics delete pay --yes");
   assert.doesNotMatch(await run(cluster, restore), /warning/);
   return result;
@@ -50,10 +56,10 @@ for (
   });
 }
 
-Deno.test("backup restore --dry-run rejects a topic that has grown meanwhile", async () => {
-  const { code, err } = await resumeAfter("topics grow pay --partitions 3", [
-    "--dry-run",
-  ]);
+Deno.test("backup restore rejects a topic to which another writer has appended", async () => {
+  const { code, err } = await resumeAfter(
+    "topics release pay --yes; produce --topic pay --partition 1 x",
+  );
   assert.equal(code, 1);
-  assert.match(err, /it has grown to 3 partitions/);
+  assert.match(err, /another writer appended .* near offset 3/);
 });

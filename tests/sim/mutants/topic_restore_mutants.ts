@@ -24,6 +24,15 @@ export const TOPIC_RESTORE_MUTANTS: readonly Mutant[] = [
     "subscribe_to_restoring_topic",
     "net/service/cursors/subscribe.ts",
   ),
+  mutant(
+    "put_cursor_on_restoring_topic",
+    "tests/cli/commands/backup/former_owners_test.ts",
+    {
+      file: "net/service/cursors/cursor_changes.ts",
+      find: "requireRestoredOrRestorer(raftGroup, call, ref.logId);",
+      replace: "",
+    },
+  ),
   mutant("restore_forgets_opened_partitions", TEST, {
     file: "cli/commands/backup/restore_logs.ts",
     find: "await markFilled({ ...options, selections }, endOffsets);",

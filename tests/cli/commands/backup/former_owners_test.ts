@@ -1,5 +1,6 @@
 /** Tests the warning about users whose cursors and queues a restore takes over. */
 import assert from "node:assert/strict";
+import { createClient } from "../../../../net/client/mod.ts";
 import { withSecureCluster } from "../../support/secure_cluster.ts";
 
 Deno.test("restore --topic prints the grants that former owners need", () =>
@@ -37,7 +38,7 @@ Deno.test("restore --topic prints the grants that former owners need", () =>
   }));
 
 Deno.test("an application cannot create a reader or a schedule while its topic is being restored", () =>
-  withSecureCluster(async ({ expect, run }) => {
+  withSecureCluster(async ({ address, directory, expect, root, run }) => {
     const env = {
       PROGLOG_AUTH_TOKEN: (await expect(
         "users create shop --grant produce,consume:mail",
@@ -67,7 +68,21 @@ Deno.test("an application cannot create a reader or a schedule while its topic i
       const { code } = await run(`${line} --timeout 1s`, { env });
       assert.notEqual(code, 0, line);
     }
+    // `consume` subscribes, so it does not reach the guard of PutCursor.
+    await using shop = createClient({
+      addrs: [address],
+      tls: { caFile: `${directory}/ca.pem` },
+      token: env.PROGLOG_AUTH_TOKEN,
+      timeoutMs: 1_500,
+    });
+    const cursor = { log: "mail", cursor: "audit", offset: 0 };
+    await assert.rejects(
+      shop.cursors.put(cursor),
+      /until its restore is complete/,
+    );
+    await root.cursors.put({ ...cursor, cursor: "operator" });
     await expect(restore, /restored/);
+    await shop.cursors.put(cursor);
     const { code } = await run("queues pause mail", { env });
     assert.notEqual(code, 0);
     await expect("queues schedule mail daily x --every 1d", /daily/, { env });

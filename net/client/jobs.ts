@@ -196,10 +196,15 @@ export interface JobDiscard extends JobSelection {
 }
 
 /** A job that was retried or discarded. */
-export type ChangedJob = Pick<
-  JobInfo,
-  "offset" | "state" | "worker" | "letter" | "id" | "log" | "isForeign"
->;
+export type ChangedJob =
+  & Pick<
+    JobInfo,
+    "offset" | "state" | "worker" | "letter" | "id" | "log" | "isForeign"
+  >
+  & {
+    /** Whether the retry appends the dead job to the log, at a new offset. */
+    readonly isAppended?: true;
+  };
 
 /** A job that a request left unchanged. */
 export interface SkippedJob {
@@ -219,7 +224,7 @@ export interface JobChanges {
   readonly skipped: readonly SkippedJob[];
   /**
    * The names of the log's other queues, if they also receive a retried dead job. That
-   * happens only below feature level 15.
+   * happens only if the retry appends it, as it always does below feature level 15.
    */
   readonly otherQueues: readonly string[];
 }

@@ -679,6 +679,7 @@ export class Queues {
           worker,
           letter,
           ...omitUndefined({ id, log, isForeign }),
+          ...(job.isAppended && { isAppended: true }),
         });
       }
       for (const { offset, reason, id } of response.skipped) {

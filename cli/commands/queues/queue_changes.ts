@@ -365,6 +365,12 @@ function describeRetry(
   const { dead, running, waiting: open } = countByState(changes);
   const waiting = open - due.length;
   const foreign = changes.changed.filter(({ isForeign }) => isForeign).length;
+  const appended =
+    changes.changed.filter(({ isAppended, isForeign }) =>
+      isAppended && !isForeign
+    ).length;
+  const reopened = dead - foreign - appended;
+  const valueNote = isCorrected ? " and the new value" : "";
   const otherQueues = changes.otherQueues.join(", ");
   const dueText = pause === "none" ? "due now" : "due";
   return [
@@ -381,10 +387,14 @@ function describeRetry(
     `${
       formatCount(foreign, "dead job")
     }, possibly of an earlier or another topic: appended to this topic, at a new offset`,
-    dead > foreign &&
-    `${formatCount(dead - foreign, "dead job")}: ${dueText}, with new attempts${
-      isCorrected ? " and the new value" : ""
-    }`,
+    appended > 0 &&
+    `${
+      formatCount(appended, "dead job")
+    }: appended to this topic, with a new offset${valueNote}`,
+    reopened > 0 &&
+    `${
+      formatCount(reopened, "dead job")
+    }: ${dueText}, with new attempts${valueNote}`,
     dead > 0 && otherQueues !== "" &&
     `the topic's other queues also run retried dead jobs: ${otherQueues}`,
     pause !== "none" && changes.changed.length > 0 &&

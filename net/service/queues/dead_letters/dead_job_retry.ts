@@ -62,7 +62,7 @@ export async function retryLetters(
   const retried = new Map<number, RetriedLetter>();
   // The jobs become due in this order, which is the order of their keys.
   const pending = letters
-    .filter(({ record }) => record.length <= STORED_RECORD_BYTES_MAX)
+    .filter(fitsIntoStore)
     .sort((a, b) => a.letter.offset - b.letter.offset);
   for (let index = 0; index < pending.length;) {
     await storeWriter.run(async ({ write, timeSlicer }) => {
@@ -91,6 +91,11 @@ export async function retryLetters(
     });
   }
   return [...retried.values()];
+}
+
+/** Reports whether a job is small enough to run again from the store of its queue. */
+export function fitsIntoStore({ record }: RetriedLetter): boolean {
+  return record.length <= STORED_RECORD_BYTES_MAX;
 }
 
 /** Adds a dead job to a write, which makes it open and due now, even if it had a delay. */

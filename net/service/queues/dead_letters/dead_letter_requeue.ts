@@ -2,13 +2,18 @@
  * Retries the jobs of dead letters. A job runs again in its own queue, with its offset
  * (dead_job_retry.ts).
  *
- * Below feature level 15, or if the letter is not that of a job which is dead in the
- * queue, the job is appended to its log instead. That precedes the resolution of the
- * letter, so if the leader fails in between, a job may be duplicated but is never lost.
+ * Below feature level 15, if the job is too large for the store, or if the letter is not
+ * that of a job which is dead in the queue, the job is appended to its log instead. That
+ * precedes the resolution of the letter, so if the leader fails in between, a job may be
+ * duplicated but is never lost.
  * The append also moves the job's ID to the new record.
  */
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
-import { type RetriedLetter, retryLetters } from "./dead_job_retry.ts";
+import {
+  fitsIntoStore,
+  type RetriedLetter,
+  retryLetters,
+} from "./dead_job_retry.ts";
 import { retryOldestStoredJobs } from "./stored_dead_jobs.ts";
 import { STORE_PAGE_BASE } from "../store/store_format.ts";
 import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
@@ -132,11 +137,6 @@ export class JobBatch {
     return this.#jobs.length;
   }
 
-  /** Whether the feature level cannot be raised, so that every job would be appended. */
-  get mustAppend(): boolean {
-    return !this.#raftGroup.replica.featureGate.allows(FEATURES.jobStores);
-  }
-
   /** Whether the batch should be retried before more jobs are added. */
   get isFull(): boolean {
     return this.#sizeBytes >= BATCH_THRESHOLD_BYTES ||
@@ -181,13 +181,22 @@ export class JobBatch {
     return undefined;
   }
 
+  /** Returns the letters of the jobs that `retry` would append, because no store can take them. */
+  listUnstorable(): StoredDeadLetter[] {
+    const hasStores = this.#raftGroup.replica.featureGate.allows(
+      FEATURES.jobStores,
+    );
+    return this.#jobs.filter((job) => !hasStores || !fitsIntoStore(job))
+      .map(({ letter }) => letter);
+  }
+
   /**
-   * Retries the jobs and empties the batch. Reports whether any had to be appended. Throws
-   * `permission_denied`, or the error of `admitAppend`.
+   * Retries the jobs and empties the batch. Returns the letters of those that had to be
+   * appended. Throws `permission_denied`, or the error of `admitAppend`.
    *
    * @param deadLetterLog The log in which the letters are resolved as their jobs open.
    */
-  async retry(deadLetterLog?: DeadLetterLog): Promise<boolean> {
+  async retry(deadLetterLog?: DeadLetterLog): Promise<StoredDeadLetter[]> {
     const raftGroup = this.#raftGroup;
     const logId = getLogId(this.#log);
     const jobs = this.#jobs.splice(0);
@@ -218,7 +227,7 @@ export class JobBatch {
     for (let from = 0; from < others.length; from += APPEND_JOBS_MAX) {
       await this.#append(others.slice(from, from + APPEND_JOBS_MAX));
     }
-    return others.length > 0;
+    return others.map(({ letter }) => letter);
   }
 
   /** Throws if the caller has lost its permission while the jobs were being read. */

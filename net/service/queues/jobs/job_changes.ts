@@ -51,6 +51,8 @@ interface ChangedJob {
   readonly letter?: number;
   /** Whether that letter cannot be matched to a job at `offset`. */
   readonly isForeign?: boolean;
+  /** Whether the retry appends the job to the log, at a new offset. */
+  readonly isAppended?: boolean;
 }
 
 /** The arguments of one RetryJobs or DiscardJobs request. */
@@ -101,8 +103,8 @@ export class JobChange {
   readonly #inspector: JobInspector;
   readonly #changed: ChangedJob[] = [];
   readonly #skipped: { offset: number; reason: string }[] = [];
-  /** Whether a job was, or would be, appended to the queue's log again. */
-  #hasAppended = false;
+  /** The offsets of the letters whose jobs were, or would be, appended to the queue's log. */
+  readonly #appendedLetters = new Set<number>();
 
   constructor(raftGroup: RaftGroup, options: JobChangeOptions) {
     this.#raftGroup = raftGroup;
@@ -137,10 +139,15 @@ export class JobChange {
     const changedOpen = await this.#changeOpenJobs(permitted, other);
     if (this.#isCancellation) await this.#skipEnded(other);
     else if (other.length > 0) await this.#changeDeadJobs(other);
+    const appended = this.#appendedLetters;
+    const changedDead = this.#changed.map((job): ChangedJob => ({
+      ...job,
+      isAppended: job.letter !== undefined && appended.has(job.letter),
+    }));
     return {
-      changed: [...this.#changed, ...changedOpen],
+      changed: [...changedDead, ...changedOpen],
       skipped: this.#skipped.toSorted((a, b) => a.offset - b.offset),
-      otherQueues: this.#hasAppended ? this.#listOtherQueues() : [],
+      otherQueues: appended.size > 0 ? this.#listOtherQueues() : [],
       acceptsValue: request.value !== undefined,
     };
   }
@@ -384,12 +391,12 @@ export class JobChange {
     let pending: StoredDeadLetter[] = [];
     const commit = async () => {
       if (request.dryRun) {
-        this.#hasAppended ||= batch?.mustAppend ?? false;
+        this.#markAppended(batch?.listUnstorable());
         batch = undefined;
       } else if (pending.length > 0) {
         await deadLetterLog.prepareResolve();
         this.#options.onWrite();
-        if (await batch?.retry(deadLetterLog)) this.#hasAppended = true;
+        this.#markAppended(await batch?.retry(deadLetterLog));
         await deadLetterLog.resolve(pending);
       }
       pending = [];
@@ -412,17 +419,29 @@ export class JobChange {
         }
       }
       pending.push({ ...letter, job: undefined });
+      const isForeign = await this.#inspector.isBeyondEnd(letter) ||
+        (request.isLetter &&
+          await this.#inspector.isForeignLetter(deadLetterLog, letter));
       this.#changed.push({
         offset,
         state: JobState.DEAD,
         letter: letterOffset,
-        isForeign: await this.#inspector.isBeyondEnd(letter) ||
-          (request.isLetter &&
-            await this.#inspector.isForeignLetter(deadLetterLog, letter)),
+        isForeign,
       });
+      // The queue has no dead job that such a letter could open again.
+      if (isForeign && action === "retry" && request.dryRun) {
+        this.#markAppended([letter]);
+      }
       if (batch?.isFull) await commit();
     }
     await commit();
+  }
+
+  /** Records that the jobs of some letters were, or would be, appended to the queue's log. */
+  #markAppended(letters: readonly StoredDeadLetter[] = []): void {
+    for (const { letterOffset } of letters) {
+      this.#appendedLetters.add(letterOffset);
+    }
   }
 
   /**

@@ -26,6 +26,7 @@ import {
 } from "../../../net/service/queues/outcomes/job_entries.ts";
 import {
   decodeHistory,
+  DROPPED_EPOCH,
   formatHistoryKey,
   getEndingEpoch,
   HISTORY,
@@ -227,10 +228,10 @@ function convertValue(
   const { history, original: { store }, copy: { epoch } } = pair;
   // A later reset to an earlier offset has opened the jobs from there on again.
   const ranges = history.ranges
-    .map(({ start, end }) => ({
-      start,
-      end: Math.min(end, store.startOffset),
-      epoch,
+    .map((range) => ({
+      start: range.start,
+      end: Math.min(range.end, store.startOffset),
+      epoch: range.epoch === DROPPED_EPOCH ? DROPPED_EPOCH : epoch,
     }))
     .filter(({ start, end }) => start < end);
   return encode(HISTORY, { ...history, ranges });

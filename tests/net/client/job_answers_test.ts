@@ -717,3 +717,35 @@ Deno.test("a letter is foreign if its offset is at or beyond the end of the topi
   const { recordCount } = await settle(client.topics.describe("mail"));
   assert.equal(recordCount, 5);
 });
+
+for (const resetCount of [1, 2]) {
+  Deno.test(`a retried job that reset ${resetCount} drops is canceled`, async () => {
+    const { world, client, settle } = await start();
+    const queue = client.queue("mail", { attemptsMax: 1 });
+    const name = { log: "mail", queue: "workers" };
+    const cursor = { log: "mail", cursor: "workers", start: "latest" };
+    await settle(queue.add("data", { id: "a" }));
+    await settle(client.produce(["1", "2"], { log: "mail" }));
+    const worker = queue.work((job) => job.dead("first"), { worker: "w" });
+    await runFor(world, 3_000);
+    await settle(worker.close());
+    if (resetCount === 2) await settle(client.cursors.reset(cursor));
+    await settle(client.queues.retryJobs({ ...name, offsets: [0, 1] }));
+    await settle(client.queues.discardJobs({ ...name, offsets: [2] }));
+    const describe = async (selector) => {
+      const job = await settle(client.queues.job({ ...name, ...selector }));
+      return `${job.isCanceled ? "canceled" : job.state}: ${job.reason}`;
+    };
+    const skipped =
+      "canceled: the queue was created or reset at a later offset";
+    for (let round = 0; round < 2; round++) {
+      await settle(client.cursors.reset(cursor));
+      const answers = [await describe({ id: "a" })];
+      for (const offset of [0, 1, 2]) answers.push(await describe({ offset }));
+      assert.deepEqual(answers, [skipped, skipped, skipped, "resolved: first"]);
+      assert.equal((await settle(queue.get("a"))).attempts, 1);
+    }
+    await settle(client.trim({ log: "mail", before: 3 }));
+    assert.equal(await describe({ offset: 1 }), skipped);
+  });
+}

@@ -61,6 +61,7 @@ import {
 import {
   findEndingEpoch,
   readEarlierDeath,
+  wasRetriedBeforeReset,
 } from "../outcomes/reset_history.ts";
 import {
   addFailures,
@@ -367,7 +368,7 @@ export class JobInspector {
         reason,
       }, isDead);
       const isSkipped = offset < this.queue.store.startOffset &&
-        (job.record || registered);
+        (job.record || registered || deadJob);
       if (deadJob && !(isSkipped && await this.#isSuperseded(deadJob))) {
         return deadJob;
       }
@@ -418,18 +419,11 @@ export class JobInspector {
       : undefined;
   }
 
-  /** Reports whether the letter of a job before the queue's start was resolved by a retry that has ended. */
+  /** Reports whether the letter of a job before the queue's start was resolved by a retry. */
   async #isSuperseded({ offset, state }: InspectedJob): Promise<boolean> {
-    const [raftGroup, { queue }, { signal }] = [
-      this.#raftGroup,
-      this,
-      this.#call,
-    ];
     if (state !== JobState.RESOLVED) return false;
-    const epoch = await findEndingEpoch(raftGroup, { queue, offset }, signal);
-    if (typeof epoch !== "number") return false;
-    const ended = { queue: { ...queue, epoch }, offset };
-    return (await readDeath(raftGroup, ended, signal))?.isRetried === true;
+    const job = { queue: this.queue, offset };
+    return await wasRetriedBeforeReset(this.#raftGroup, job, this.#call.signal);
   }
 
   /** Describes a job before the queue's start. It may have ended before a reset. Throws `not_found`. */
@@ -452,12 +446,14 @@ export class JobInspector {
         readEntry(raftGroup, { ...earlier, kind }, signal);
       const outcome = await read("outcome");
       const death = await readDeath(raftGroup, earlier, signal);
-      if (!outcome && death?.isRetried === false) {
+      // A retry after a reset leaves the death in the earlier epoch unchanged.
+      const isRetried = ending === "dropped" || death?.isRetried === true;
+      if (!outcome && death && !isRetried) {
         return await this.#describeDeath(job, death);
       }
       const entry = await read("failure");
       const entries = {
-        death: death?.isRetried ? death : undefined,
+        death: death && isRetried ? { ...death, isRetried } : undefined,
         failure: entry,
         ttlMs: this.#resultTtlMs,
       };
@@ -480,7 +476,7 @@ export class JobInspector {
     // A restored queue starts at the first record, whatever became of the earlier jobs.
     const origin = findOrigin(raftGroup.replica, queue.logId);
     const precedesRestore = !job.record && offset < (origin?.endOffset ?? 0);
-    if (ending === "skipped" && !precedesRestore) {
+    if (ending === "dropped" || (ending === "skipped" && !precedesRestore)) {
       return { ...job, isCanceled: true, reason: SKIPPED_REASON };
     }
     let cause = "its record was deleted, and its queue has been reset";

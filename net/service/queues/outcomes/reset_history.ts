@@ -5,6 +5,9 @@
  * feature level 15:
  *
  *   ePARTITION QUEUE   the ranges of ended jobs below the queue's start, with their epochs
+ *
+ * A range with the epoch 0, which no queue has, holds dead jobs that were retried and that
+ * a reset then dropped. Their earlier deaths and letters no longer describe them.
  */
 import {
   decode,
@@ -15,6 +18,7 @@ import {
   varint,
 } from "../../../../core/bytes/layout.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
+import { countStoredJobs } from "../../../../core/cluster/queues/store_state.ts";
 import { binarySearch } from "../../../../core/collections/binary_search.ts";
 import { QUEUE_RESULT_TTL_MAX_MS } from "../../../../core/limits.ts";
 import {
@@ -39,6 +43,8 @@ export const HISTORY = struct({
   ranges: list(struct({ start: varint, end: varint, epoch: varint })),
 });
 
+/** The epoch of a range of retried jobs that a reset has dropped. It is permanent. */
+export const DROPPED_EPOCH = 0;
 /** Maximum number of ranges. The entry keeps the last ones. */
 const RANGES_MAX = 10_000;
 /** Maximum number of ledger entries that the resets of all partitions of a topic read. */
@@ -47,6 +53,12 @@ const KEY = /^e(\d+) (.*)$/;
 
 /** The jobs that had ended before the resets of a queue. */
 export type History = ValueOf<typeof HISTORY>;
+
+/**
+ * The epoch in which a job had ended before a reset. A job that had not is "dropped" if
+ * it was open after the retry of its death, and otherwise "skipped".
+ */
+export type EndingEpoch = number | "dropped" | "skipped" | "unknown";
 
 /** A reset of a queue that is about to be committed. */
 interface PendingReset {
@@ -79,13 +91,16 @@ export async function recordReset(
   // large to read, that is certain only of the dead ones.
   const open = new Set(stored);
   const ended = [...retried]
+    .filter(([offset]) => offset < startOffset)
     .filter(([offset, { isDead }]) => stored ? !open.has(offset) : isDead)
     .map(([offset]) => offset);
+  const dropped = [...retried.keys()].filter((offset) => open.has(offset));
   const earlierRanges = earlier.ranges
     .map((range) => ({ ...range, end: Math.min(range.end, startOffset) }))
     .filter(({ start, end }) => start < end);
   const all = [
-    ...omitOffsets(earlierRanges, ended),
+    ...omitOffsets(earlierRanges, [...ended, ...dropped]),
+    ...toRanges(dropped, DROPPED_EPOCH),
     ...toRanges(ended, epoch),
     ...omitOffsets(runs, open),
   ].sort((a, b) => a.start - b.start);
@@ -108,8 +123,9 @@ export async function recordReset(
 }
 
 /**
- * Returns the jobs below the start of a queue that have been retried since its last reset,
- * by offset. Only such jobs have a death entry in the current epoch.
+ * Returns the jobs below `toOffset` that have been retried since the last reset of a queue,
+ * by offset. Below its start, only such jobs have a death entry in the current epoch. From
+ * its start on, the result covers only those that may still be open.
  */
 async function listRetriedJobs(
   { replica, ledgers }: JobLedger,
@@ -117,7 +133,11 @@ async function listRetriedJobs(
   signal: AbortSignal,
 ): Promise<Map<number, { readonly isDead: boolean }>> {
   const jobs = new Map<number, { readonly isDead: boolean }>();
-  const end = Math.min(queue.store.startOffset, toOffset);
+  const { startOffset } = queue.store;
+  // A retried job is in the store for as long as it is open.
+  const end = countStoredJobs(queue.store) > 0
+    ? toOffset
+    : Math.min(startOffset, toOffset);
   // A retry writes to the store.
   if (end === 0 || queue.store.summary.version === 0) return jobs;
   const { ownerId, partition } = locateLog(replica, queue.logId);
@@ -128,7 +148,9 @@ async function listRetriedJobs(
     if (key?.kind !== "death" || key.partition !== partition) continue;
     if (key.name !== queue.name || key.epoch !== queue.epoch) continue;
     if (key.offset >= end || jobs.has(key.offset)) continue;
-    jobs.set(key.offset, { isDead: !decodeDeath(entry).isRetried });
+    const isDead = !decodeDeath(entry).isRetried;
+    if (isDead && key.offset >= startOffset) continue;
+    jobs.set(key.offset, { isDead });
   }
   return jobs;
 }
@@ -138,7 +160,7 @@ export async function findEndingEpoch(
   source: JobLedger,
   { queue, offset }: { readonly queue: QueueState; readonly offset: number },
   signal: AbortSignal,
-): Promise<number | "skipped" | "unknown"> {
+): Promise<EndingEpoch> {
   return getEndingEpoch(await readHistory(source, queue, signal), offset);
 }
 
@@ -146,10 +168,23 @@ export async function findEndingEpoch(
 export function getEndingEpoch(
   { unknownEnd, ranges }: History,
   offset: number,
-): number | "skipped" | "unknown" {
+): EndingEpoch {
   if (offset < unknownEnd) return "unknown";
   const range = ranges[binarySearch(ranges, ({ end }) => end > offset)];
-  return range !== undefined && range.start <= offset ? range.epoch : "skipped";
+  if (range === undefined || range.start > offset) return "skipped";
+  return range.epoch === DROPPED_EPOCH ? "dropped" : range.epoch;
+}
+
+/** Reports whether a job below the start of its queue was retried after its last death. */
+export async function wasRetriedBeforeReset(
+  source: JobLedger,
+  { queue, offset }: { readonly queue: QueueState; readonly offset: number },
+  signal: AbortSignal,
+): Promise<boolean> {
+  const epoch = await findEndingEpoch(source, { queue, offset }, signal);
+  if (typeof epoch !== "number") return epoch === "dropped";
+  const ended = { queue: { ...queue, epoch }, offset };
+  return (await readDeath(source, ended, signal))?.isRetried === true;
 }
 
 /** Returns the entries of a job whose dead letter is from before a reset, if they are kept. */

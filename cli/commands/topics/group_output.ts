@@ -192,10 +192,11 @@ function formatTotalLag(group: GroupInfo): string {
       committedOffset > nextOffset
     )
     .length;
+  const age = formatBoundedAge(lag, formatDuration);
   return [
     formatRecordCount(lag.records),
     lag.records > 0 && `about ${formatSize(lag.bytes)}`,
-    lag.records > 0 && `${formatLagAge(lag)} behind`,
+    lag.records > 0 && (age === undefined ? "age unknown" : `${age} behind`),
     lag.lostRecords > 0 && `${lag.lostRecords} lost`,
     aheadCount > 0 &&
     `but beyond the end of ${

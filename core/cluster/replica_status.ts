@@ -6,11 +6,13 @@ import type { PossibleLoss } from "./possible_loss.ts";
 
 /** The replication progress of a follower, as seen by the leader. */
 export interface FollowerStatus extends PeerStatus {
-  /**
-   * Number of records that the follower is missing, in all logs. It is an estimate
-   * if the follower is far behind.
-   */
+  /** Number of records that the follower is missing, in all logs. */
   readonly lagRecords: number;
+  /**
+   * Whether `lagRecords` is an estimate, because the follower lacks entries that are older
+   * than those whose records the leader has counted.
+   */
+  readonly isLagEstimated: boolean;
   /** Approximate size of all entries that the follower is missing. */
   readonly lagBytes: number;
   /** Age of the oldest missing entry, or 0 if the follower is up to date. */

@@ -135,9 +135,12 @@ export function getReplicaStats(
 function estimateLag(
   { log, pendingEntries }: Pick<Recovered, "log" | "pendingEntries">,
   follower: { readonly matchIndex: LogIndex; readonly nowMs: number },
-): Pick<FollowerStatus, "lagRecords" | "lagBytes" | "lagMs"> {
+): Pick<
+  FollowerStatus,
+  "lagRecords" | "isLagEstimated" | "lagBytes" | "lagMs"
+> {
   if (follower.matchIndex >= log.lastIndex) {
-    return { lagRecords: 0, lagBytes: 0, lagMs: 0 };
+    return { lagRecords: 0, isLagEstimated: false, lagBytes: 0, lagMs: 0 };
   }
   const from = logIndex(Math.max(follower.matchIndex + 1, log.firstIndex));
   const lagBytes = estimateBytesFrom(log, from);
@@ -145,6 +148,9 @@ function estimateLag(
   const { appendTimeMs = 0 } = readEntryIfInMemory(log, from) ?? {};
   return {
     lagRecords: pendingEntries.countRecordsFrom(from),
+    // The count also omits the entries that the log no longer has.
+    isLagEstimated: from > follower.matchIndex + 1 ||
+      !pendingEntries.hasCachedSize(from),
     lagBytes,
     lagMs: appendTimeMs === 0 ? 0 : Math.max(0, follower.nowMs - appendTimeMs),
   };

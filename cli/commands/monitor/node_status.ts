@@ -147,9 +147,12 @@ function formatReplica(raft: RaftStatus, replica: ReplicaStatus): string {
   if (replica.isLeader) return `${prefix}leader`;
   if (!raft.isLeader) return `${prefix}${role}`;
   if (!replica.isHeard) return `${prefix}${role}, no contact yet`;
+  const qualifier = replica.isLagEstimated ? "about " : "";
   const lag = lagRecords === 0n
     ? "up to date"
-    : `${lagRecords} records (${(Number(lagMs) / 1000).toFixed(1)} s) behind`;
+    : `${qualifier}${lagRecords} records (${
+      (Number(lagMs) / 1000).toFixed(1)
+    } s) behind`;
   const lostNote = replica.lostIndex === 0n
     ? ""
     : `, lost acknowledged entries up to ${replica.lostIndex}`;

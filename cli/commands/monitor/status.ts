@@ -287,6 +287,9 @@ function formatOverview(view: ClusterView, rows: number): Line[] {
   const archive = findClusterStorage(snapshot)?.archive;
   if (archive !== undefined) lines.push({ text: `archive ${archive.url}` });
   lines.push(...describeListeners(snapshot.nodes).map((text) => ({ text })));
+  lines.push(
+    ...describeEstimatedLags(snapshot.nodes).map((text) => ({ text })),
+  );
   if (versions !== undefined) {
     lines.push({ text: `different versions: ${versions}`, color: "yellow" });
   }
@@ -509,6 +512,20 @@ function formatNodeRow(node: NodeSnapshot, nowMs: number): string[] {
   ];
 }
 
+/**
+ * Returns a line that names the nodes whose lag is an estimate, if there are any. The
+ * table has no mark, so that scripts can read its cells as numbers.
+ */
+export function describeEstimatedLags(
+  nodes: readonly NodeSnapshot[],
+): string[] {
+  const names = nodes.filter(({ status, progress }) =>
+    status !== undefined && progress?.isHeard && progress.isLagEstimated
+  ).map(({ name }) => name);
+  if (names.length === 0) return [];
+  return [`the lag of ${names.join(" and ")} is an estimate`];
+}
+
 /** Formats the replication lag in records, as reported by the leader. */
 function formatLag({ progress }: NodeSnapshot): string {
   if (progress === undefined) return "-";
@@ -550,6 +567,7 @@ function nodeToJson({ status, progress, ...node }: NodeSnapshot) {
     answers: status !== undefined,
     ...(progress !== undefined && {
       lag_records: Number(progress.lagRecords),
+      ...(progress.isLagEstimated && { is_lag_estimated: true }),
       lag_ms: Number(progress.lagMs),
     }),
     ...(status !== undefined && {

@@ -268,7 +268,8 @@ function formatNodeRow(
   const lag = progress === undefined
     ? "-"
     : progress.isHeard
-    ? formatInteger(Number(progress.lagRecords))
+    ? (progress.isLagEstimated ? "~" : "") +
+      formatInteger(Number(progress.lagRecords))
     : "?";
   return [
     name,

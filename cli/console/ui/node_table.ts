@@ -148,6 +148,7 @@ function renderLag(
   const lag = Number(replica.lagRecords);
   if (!replica.isHeard) return "no contact yet";
   if (isUnreachable) return `for ${formatDuration(Number(replica.silentMs))}`;
+  if (replica.isLagEstimated) return html`~${renderRecordCount(lag)}`;
   return lag === 0 ? "none" : renderRecordCount(lag);
 }
 

@@ -140,6 +140,22 @@ Deno.test("status() counts the records of all logs in the lag of a follower", as
   await world.stopAll();
 });
 
+Deno.test("status() marks a lag as estimated if it begins before the cached entries", async () => {
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
+  const leader = await world.leader();
+  await world.converge();
+  const [down] = world.getFollowers(leader);
+  world.crash(down.id);
+  const listEstimated = () =>
+    leader.replica.status().followers.filter((it) => it.isLagEstimated)
+      .map(({ id }) => id);
+  for (let n = 0; n < 16_384; n++) await world.produce(leader, ["x"]);
+  assert.deepEqual(listEstimated(), []);
+  await world.produce(leader, ["x"]);
+  assert.deepEqual(listEstimated(), [down.id]);
+  await world.stopAll();
+});
+
 Deno.test("status() counts the lag of a silent peer from the start of the term", async () => {
   const world = await ReplicaWorld.create(["a", "b", "c"]);
   const former = await world.leader();

@@ -17,6 +17,7 @@ import {
 } from "../../../../cli/shared/node_problems.ts";
 import { formatFullFollowers } from "../../../../core/text/full_disks.ts";
 import {
+  describeEstimatedLags,
   formatHeadlines,
   formatVerdict,
 } from "../../../../cli/commands/monitor/status.ts";
@@ -24,7 +25,10 @@ import { formatNodeStatus } from "../../../../cli/commands/monitor/node_status.t
 import { findReachableNode } from "../../../../cli/shared/cluster_snapshot.ts";
 import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
 import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
-import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import {
+  GetStatusResponseSchema,
+  ReplicaStatusSchema,
+} from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { create } from "../../../../net/rpc/protobuf.ts";
 
 const NOW_MS = 1_000 * DAY_MS;
@@ -175,6 +179,29 @@ for (const [name, fields, expected] of TOLERANCE_CASES) {
     ].join("\n");
     const counts = text.match(/(?<=tolerates )\d+/g).map(Number);
     assert.deepEqual(new Set(counts), new Set([expected]), text);
+  });
+}
+
+for (const isLagEstimated of [true, false]) {
+  Deno.test(`status marks ${isLagEstimated ? "an estimated" : "no exact"} lag`, () => {
+    const replica = {
+      name: "b",
+      isHeard: true,
+      lagRecords: 9n,
+      isLagEstimated,
+    };
+    const cluster = createCluster({}, {}, {});
+    const progress = create(ReplicaStatusSchema, replica);
+    cluster.nodes[1].progress = progress;
+    cluster.log.raft.replicas = [progress];
+    const text = formatNodeStatus(cluster.nodes[0].status, cluster.nodes).join(
+      "\n",
+    );
+    assert.equal(text.includes("about 9 records"), isLagEstimated, text);
+    assert.deepEqual(
+      describeEstimatedLags(cluster.nodes),
+      isLagEstimated ? ["the lag of b is an estimate"] : [],
+    );
   });
 }
 

@@ -30,6 +30,8 @@ import {
 const SHOWN_BYTES_MAX = 4_096;
 const VALUE_WIDTH_MAX = 40;
 const REASON_WIDTH_MIN = 24;
+const LINE_FEED = 0x0a;
+const CARRIAGE_RETURN = 0x0d;
 
 /**
  * Creates the --letter option, which selects jobs by their offsets in the
@@ -48,6 +50,17 @@ export function letterOption() {
 export interface JobLogs {
   readonly partition?: LogInfo | undefined;
   readonly deadLetters?: LogInfo | undefined;
+}
+
+/**
+ * Returns a job without the newline at the end of its result, with which the output of
+ * most commands ends.
+ */
+export function trimResult(job: JobInfo): JobInfo {
+  const { result } = job;
+  if (result?.at(-1) !== LINE_FEED) return job;
+  const end = result.at(-2) === CARRIAGE_RETURN ? -2 : -1;
+  return { ...job, result: result.subarray(0, end) };
 }
 
 /** Formats jobs as a table. Columns that are empty in every row are omitted. */

@@ -14,7 +14,7 @@ import type {
   QueueInfo,
 } from "../../../net/client/mod.ts";
 import { olderLeaderError } from "../../../net/client/topics.ts";
-import { outputWidth } from "../../../net/os/terminal.ts";
+import { isTerminal, outputWidth } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
 import { warnOfIncompleteRestores } from "../../shared/incomplete_restores.ts";
 import {
@@ -49,6 +49,7 @@ import {
   type JobLogs,
   jobToJson,
   letterOption,
+  trimResult,
 } from "./queue_jobs.ts";
 import {
   defineJobCommand,
@@ -227,7 +228,8 @@ function showCommand(): AnyCommand {
         } else {
           const logs = await describeJobLogs(client, info, [job]);
           const nowMs = await readClusterTimeMs(options);
-          formatJobDetails(job, info, nowMs, logs).forEach(printEscaped);
+          const shown = isTerminal("stdout") ? trimResult(job) : job;
+          formatJobDetails(shown, info, nowMs, logs).forEach(printEscaped);
         }
         if (wait !== undefined) throwUnlessSucceeded(job);
       });
@@ -406,7 +408,8 @@ function printJobs(
   else if (jobs.length === 0) printEscaped(emptyMessage);
   if (jobs.length === 0) return;
   const nowMs = Date.now() + skewMs;
-  for (const line of formatJobTable(jobs, nowMs, outputWidth(), logs)) {
+  const shown = isTerminal("stdout") ? jobs.map(trimResult) : jobs;
+  for (const line of formatJobTable(shown, nowMs, outputWidth(), logs)) {
     printEscaped(line);
   }
   if (isTruncated) {

@@ -13,6 +13,8 @@ export interface RunOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** Receives the output while the command runs. */
   readonly onOutput?: (stream: "out" | "err", bytes: Uint8Array) => void;
+  /** Whether stdout is a terminal, of 120 columns, instead of a pipe. */
+  readonly isTerminal?: boolean;
   /** Builds the command tree, in place of `buildProgram`. */
   readonly build?: typeof buildProgram;
 }
@@ -24,7 +26,8 @@ export interface RunOptions {
  */
 export async function proglog(
   args: readonly string[],
-  { input = "", env = {}, onOutput, build }: RunOptions = {},
+  { input = "", env = {}, onOutput, isTerminal = false, build }: RunOptions =
+    {},
 ): Promise<{ code: number; out: string; err: string }> {
   const out: Uint8Array<ArrayBuffer>[] = [];
   const err: Uint8Array<ArrayBuffer>[] = [];
@@ -36,7 +39,12 @@ export async function proglog(
   const members = [
     [Deno.stdin, "readable", new Blob([input]).stream()],
     [Deno.stdin, "isTerminal", () => false],
-    [Deno.stdout, "isTerminal", () => false],
+    [Deno.stdout, "isTerminal", () => isTerminal],
+    [
+      Deno,
+      "consoleSize",
+      isTerminal ? () => ({ columns: 120, rows: 40 }) : Deno.consoleSize,
+    ],
     [
       Deno.stdout,
       "writeSync",

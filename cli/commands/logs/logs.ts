@@ -20,6 +20,7 @@ import {
   ifNotExistsOption,
   warnOfOtherSettings,
 } from "../../options/if_not_exists.ts";
+import { describeOrigin, isOriginLabel } from "../../shared/restored_topics.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   toViewPermission,
@@ -446,6 +447,7 @@ function formatLogDetails(log: LogInfo, command: ClientCommand): string[] {
     ? [["log", `${log.name} (number ${log.id})`]]
     : [["topic", topic], ["partition", `${partition}`]];
   const labels = Object.entries(log.labels)
+    .filter((label) => !isOriginLabel(label))
     .filter(([key]) => log.compact === undefined || !isCompactionLabel(key))
     .map(([key, value]) => `${key}=${value}`).join(" ");
   const creatorNote = log.createdBy === "" ? "" : ` by ${log.createdBy}`;
@@ -464,6 +466,7 @@ function formatLogDetails(log: LogInfo, command: ClientCommand): string[] {
       ? []
       : [["compaction", formatCompaction(log)]]),
     ["created", created],
+    ...describeOrigin(log.labels, 1),
     ...(labels === "" ? [] : [["labels", labels]]),
   ]);
 }

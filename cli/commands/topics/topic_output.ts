@@ -11,6 +11,7 @@ import type {
   TopicDefinition,
   TopicInfo,
 } from "../../../net/client/mod.ts";
+import { describeOrigin, isOriginLabel } from "../../shared/restored_topics.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatAge } from "../../text/times.ts";
 import { isCompactionLabel } from "../logs/compaction_options.ts";
@@ -88,7 +89,9 @@ export function formatTopicDetails(
       ]]
       : []),
     ...(topic.paused.length > 0 ? [describePause(topic)] : []),
-    ...Object.entries(topic.labels).filter(([key]) => !isCompactionLabel(key))
+    ...describeOrigin(topic.labels, partitionCount),
+    ...Object.entries(topic.labels)
+      .filter((label) => !isCompactionLabel(label[0]) && !isOriginLabel(label))
       .map((label) => ["label", label.join("=")]),
   ]);
   const partitions = formatTable([

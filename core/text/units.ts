@@ -2,6 +2,11 @@
 import { DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS } from "../timing/time.ts";
 
 const SIZE_UNITS = ["B", "kB", "MB", "GB", "TB"];
+/**
+ * The fraction of a unit by which a duration may fall short of a value and still be shown
+ * as that value. A delay of 3 days is slightly shorter by the time that it is measured.
+ */
+const ROUNDING_TOLERANCE = 0.01;
 
 /**
  * Formats a size in decimal units, such as "512 B" or "123.4 MB". The "compact"
@@ -24,28 +29,24 @@ export function formatMiB(bytes: number): string {
 }
 
 /**
- * Formats a duration, rounded down to a single unit: "20 s", "4 min", "30 h" or
- * "12 d". `dayUnit` selects how days are written.
+ * Formats a duration in the largest unit of which it has at least two: "20 s", "4 min",
+ * "30 h" or "12 d". It rounds down, unless the duration is within a hundredth of a unit
+ * of the next value. `dayUnit` selects how days are written.
  */
 export function formatDuration(
   ms: number,
   dayUnit: "d" | "days" = "d",
 ): string {
-  if (ms < 2 * MINUTE_MS) return `${Math.floor(ms / SECOND_MS)} s`;
-  if (ms < 2 * HOUR_MS) return `${Math.floor(ms / MINUTE_MS)} min`;
-  if (ms < 2 * DAY_MS) return `${Math.floor(ms / HOUR_MS)} h`;
-  return `${Math.floor(ms / DAY_MS)} ${dayUnit}`;
+  const count = (unitMs: number): number =>
+    Math.floor(ms / unitMs + ROUNDING_TOLERANCE);
+  if (count(MINUTE_MS) < 2) return `${count(SECOND_MS)} s`;
+  if (count(HOUR_MS) < 2) return `${count(MINUTE_MS)} min`;
+  if (count(DAY_MS) < 2) return `${count(HOUR_MS)} h`;
+  return `${count(DAY_MS)} ${dayUnit}`;
 }
 
-/**
- * Like `formatDuration`, but rounds to the nearest unit. It suits a measurement,
- * which may fall just short of the true value.
- */
-export function formatRoundedDuration(ms: number): string {
-  const unitMs = [DAY_MS, HOUR_MS, MINUTE_MS].find((unit) => ms >= 2 * unit) ??
-    SECOND_MS;
-  return formatDuration(Math.round(ms / unitMs) * unitMs);
-}
+/** Another name for {@link formatDuration}. */
+export const formatRoundedDuration: (ms: number) => string = formatDuration;
 
 /**
  * Formats the distance of a past event from the present, such as "3 min ago". An event
@@ -54,6 +55,6 @@ export function formatRoundedDuration(ms: number): string {
  */
 export function formatElapsed(elapsedMs: number): string {
   return elapsedMs < -MINUTE_MS
-    ? `${formatRoundedDuration(-elapsedMs)} ahead: wrong clock`
+    ? `${formatDuration(-elapsedMs)} ahead: wrong clock`
     : `${formatDuration(Math.max(0, elapsedMs))} ago`;
 }

@@ -3,7 +3,6 @@
  * expiry and retention.
  */
 import { getChainExpiryMs } from "../../shared/node_problems.ts";
-import { formatRoundedDuration } from "../../../core/text/units.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
 import type { LogInfo, NodeStatus } from "./messages.ts";
 import { formatBytes, formatDuration, pluralize } from "./format.ts";
@@ -85,7 +84,7 @@ function summarizeClock({ nodeName, storage }: NodeStatus): SummaryItem[] {
   const jumpMs = Number(storage?.clockJumpMs ?? 0);
   if (jumpMs === 0) return [];
   const text = `${
-    formatRoundedDuration(jumpMs)
+    formatDuration(jumpMs)
   } ahead of the time that retention trusts`;
   return [{ name: `Clock of ${nodeName}`, text, isUrgent: true }];
 }

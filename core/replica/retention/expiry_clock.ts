@@ -30,7 +30,7 @@ import { isProglogError, ProglogError } from "../../errors.ts";
 import { CLOCK_SKEW_MAX_MS } from "../../log/read/time_search.ts";
 import { readFileTolerant } from "../../log/tolerant_read.ts";
 import type { CompactionTimes } from "../../pack/compaction/compactor.ts";
-import { formatRoundedDuration } from "../../text/units.ts";
+import { formatDuration } from "../../text/units.ts";
 import { MINUTE_MS } from "../../timing/time.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
@@ -126,9 +126,7 @@ export class ExpiryClock implements CompactionTimes {
         "the clock jumped ahead: retention by age ignores the jump for a day",
         new ProglogError(
           "conflict",
-          `The clock is ${
-            formatRoundedDuration(jumpMs)
-          } ahead of the expected time`,
+          `The clock is ${formatDuration(jumpMs)} ahead of the expected time`,
         ),
         { jump_ms: `${jumpMs}` },
       );

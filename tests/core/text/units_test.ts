@@ -5,6 +5,7 @@ import {
   formatMiB,
   formatSize,
 } from "../../../core/text/units.ts";
+import { DAY_MS, HOUR_MS, MINUTE_MS } from "../../../core/timing/time.ts";
 
 Deno.test("formatSize() picks the largest decimal unit that fits", () => {
   const rows: [bytes: number, full: string, compact: string][] = [
@@ -26,13 +27,25 @@ Deno.test("formatMiB() uses binary units", () => {
 
 Deno.test("formatDuration() uses the largest unit whose value is at least 2", () => {
   const rows: [ms: number, text: string][] = [
-    [119_999, "119 s"],
+    [119_000, "119 s"],
     [120_000, "2 min"],
-    [7_199_999, "119 min"],
+    [7_140_000, "119 min"],
     [7_200_000, "2 h"],
-    [172_799_999, "47 h"],
+    [169_200_000, "47 h"],
     [172_800_000, "2 d"],
   ];
   for (const [ms, text] of rows) assert.equal(formatDuration(ms), text);
   assert.equal(formatDuration(172_800_000, "days"), "2 days");
+});
+
+Deno.test("formatDuration() rounds down, unless a duration is just short of the next value", () => {
+  const rows: [ms: number, text: string][] = [
+    [3 * DAY_MS - 1_000, "3 d"],
+    [3 * DAY_MS - HOUR_MS, "2 d"],
+    [2 * HOUR_MS - 1_000, "2 h"],
+    [2 * HOUR_MS - MINUTE_MS, "119 min"],
+    [1_900, "1 s"],
+    [0, "0 s"],
+  ];
+  for (const [ms, text] of rows) assert.equal(formatDuration(ms), text);
 });

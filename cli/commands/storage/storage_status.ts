@@ -45,6 +45,13 @@ const DURATION_UNITS = [
 
 type Milliseconds = number | bigint | undefined;
 
+/**
+ * The limit of the restorable times. A leader derives them from listings, and does not
+ * know the damage that a deep check has reported to an earlier leader.
+ */
+const DAMAGE_CAVEAT =
+  "unless an object is damaged inside; `proglog backup verify --deep` checks that";
+
 /** Creates the `proglog backup status` command. */
 export function statusCommand(): AnyCommand {
   const command = defineCommand("status", {
@@ -136,7 +143,8 @@ function formatSummary(
   const { holds = [], omittedHoldCount = 0 } = storage.backup ?? {};
   return [
     `archive   ${formatArchive(storage)}`,
-    ...(storage.archive ? [`backup    ${formatBackup(storage, nodes)}`] : []),
+    ...(storage.archive ? formatBackup(storage, nodes) : [])
+      .map((line, n) => (n === 0 ? "backup" : "").padEnd(10) + line),
     `packs     ${formatPacks(storage)}`,
     ...holds.map((hold) => `held      for ${formatHold(hold)}`),
     ...(omittedHoldCount > 0 ? [`held      for ${omittedHoldCount} more`] : []),
@@ -164,16 +172,17 @@ export function formatHold(
   return `${name}, since ${formatLocalSeconds(Number(sinceMs))}`;
 }
 
+/** Returns the lines about the lag of the backup, and the times that it can restore. */
 function formatBackup(
   { archive, backup }: StorageStatus,
   nodes: readonly NodeSnapshot[],
-): string {
-  if (backup === undefined) return "unknown without a leader";
+): string[] {
+  if (backup === undefined) return ["unknown without a leader"];
   if (["archive_copy", "archive_foreign"].includes(backup.problem)) {
     const command = `${formatRestoreCommand(archive)} --dry-run`;
-    return `stopped; \`${command}\` shows what the prefix can restore`;
+    return [`stopped; \`${command}\` shows what the prefix can restore`];
   }
-  if (backup.restorableToMs === 0n) return formatRestorableRange(backup);
+  if (backup.restorableToMs === 0n) return [formatRestorableRange(backup)];
   // A leader counts the lag from its election at the earliest.
   const bound = backup.error === "" && !backup.isLagPartial ? "" : "at least ";
   const lag = backup.pendingEntries === 0n
@@ -184,11 +193,12 @@ function formatBackup(
   const hasDamagedPack = nodes.some(({ status }) =>
     Number(status?.storage?.damagedPackCount) > 0
   );
-  return [
+  const summary = [
     `${lag}; ${formatRestorableRange(backup)}`,
     isUnchecked && "as of the last successful check",
     hasDamagedPack && "unless that needs a damaged pack",
   ].filter(Boolean).join(", ");
+  return [summary, DAMAGE_CAVEAT];
 }
 
 /** Formats the restorable times exactly, so that `restore --to` accepts both. */

@@ -139,6 +139,11 @@ Deno.test("formatStatus() excepts the damaged packs of any node from the restora
     return formatStatus({ leader: "a", nodes } as never, 0).join("\n");
   };
   assert.match(formatWithDamage([]), /^backup .* can restore \S+ to \S+$/m);
+  // A new leader does not know the damage that a deep check has found in other objects.
+  assert.match(
+    formatWithDamage([]),
+    /^ +unless an object is damaged inside; .*--deep/m,
+  );
   const text = formatWithDamage(["p"]);
   assert.match(text, /^backup .* can restore .*, unless .* damaged pack$/m);
   // A check without --deep does not find damage inside a pack.

@@ -2,7 +2,7 @@
  * Finds the nodes whose clocks are wrong. The local clock may be wrong too, so it
  * is never the only evidence. This file must run in a browser.
  */
-import { formatRoundedDuration } from "../../core/text/units.ts";
+import { formatDuration } from "../../core/text/units.ts";
 import { HOUR_MS, MINUTE_MS } from "../../core/timing/time.ts";
 import type { GetStatusResponse } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import type { Json } from "./message_json.ts";
@@ -84,7 +84,7 @@ export function getReferenceTimeMs(
 /** Formats the difference between two clocks, such as "5 min ahead of". */
 export function formatSkew(aheadMs: number): string {
   const direction = aheadMs > 0 ? "ahead of" : "behind";
-  return `${formatRoundedDuration(Math.abs(aheadMs))} ${direction}`;
+  return `${formatDuration(Math.abs(aheadMs))} ${direction}`;
 }
 
 /** Returns the clock of a node, unless it is unreachable or older than 0.9.0. */

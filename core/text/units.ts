@@ -45,9 +45,6 @@ export function formatDuration(
   return `${count(DAY_MS)} ${dayUnit}`;
 }
 
-/** Another name for {@link formatDuration}. */
-export const formatRoundedDuration: (ms: number) => string = formatDuration;
-
 /**
  * Formats the distance of a past event from the present, such as "3 min ago". An event
  * that a wrong clock has put more than a minute into the future is

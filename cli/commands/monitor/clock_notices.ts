@@ -1,8 +1,5 @@
 /** Describes the pending clock jumps of a cluster's nodes. */
-import {
-  formatDuration,
-  formatRoundedDuration,
-} from "../../../core/text/units.ts";
+import { formatDuration } from "../../../core/text/units.ts";
 import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 
@@ -16,7 +13,7 @@ export function listClockNotices({ nodes }: ClusterSnapshot): string[] {
   const storage = leader?.status?.storage;
   if (leader === undefined || !storage?.clockJumpMs) return [];
   if (findWrongClocks(nodes, Date.now()).has(leader)) return [];
-  const jump = formatRoundedDuration(Number(storage.clockJumpMs));
+  const jump = formatDuration(Number(storage.clockJumpMs));
   const remaining = formatDuration(Number(storage.clockJumpRemainingMs));
   return [
     `${leader.name}: its clock is ${jump} ahead of the trusted time, after an outage, an idle period, or a wrong clock on this or an earlier leader. Retention accepts that time in ${remaining}, so correct the clock if it is wrong`,

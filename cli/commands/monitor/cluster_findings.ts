@@ -329,7 +329,9 @@ function checkNode(
     ));
   } else if (progress !== undefined && Number(progress.lagMs) > LAG_MS_MAX) {
     findings.push(createWarning(
-      `is ${progress.lagRecords} records (${
+      `is ${
+        progress.isLagEstimated ? "about " : ""
+      }${progress.lagRecords} records (${
         formatDuration(Number(progress.lagMs))
       }) behind`,
       hasFullDisk(status)

@@ -4,7 +4,7 @@
  */
 import { isProglogError } from "../../../core/errors.ts";
 import { JOB_BACKOFF_MAX_MS } from "../../../core/limits.ts";
-import { formatRoundedDuration } from "../../../core/text/units.ts";
+import { formatDuration } from "../../../core/text/units.ts";
 import { MINUTE_MS } from "../../../core/timing/time.ts";
 import type { JobInfo, ProglogClient } from "../../../net/client/mod.ts";
 import type { ClientOptions } from "../../options/options.ts";
@@ -134,7 +134,7 @@ function judgeJob(
   const exceedsBackoff = state === "retrying" &&
     waitMs > Math.max(queue.retryMs, JOB_BACKOFF_MAX_MS) + MINUTE_MS;
   if (!isFromFuture && !exceedsBackoff) return undefined;
-  const wait = formatRoundedDuration(waitMs);
+  const wait = formatDuration(waitMs);
   const problem = isFromFuture
     ? `was added by a clock that was ahead of the leader's, and is due in ${wait}`
     : `has failed, and is next due in ${wait}, which exceeds the queue's backoff: its worker asked for that, or a clock was wrong`;

@@ -311,13 +311,7 @@ function checkNode(
       }${networkNote}`,
     )];
   }
-  // The lack of a leader and a full disk are findings of their own, so omit the checks
-  // that only repeat them.
-  const failedChecks = status.failedChecks.filter(({ name, problem }) =>
-    name === "caught_up"
-      ? hasLeader(snapshot) && !hasFullDisk(status)
-      : hasLeader(snapshot) || problem !== "no leader"
-  );
+  const failedChecks = omitSymptoms(status, snapshot);
   const problems = checkNodeStatus({ ...status, failedChecks }, nowMs);
   const findings = toFindings(name, status, problems);
   if (progress !== undefined && Number(progress.silentMs) > LAG_MS_MAX) {
@@ -340,6 +334,21 @@ function checkNode(
     ));
   }
   return findings;
+}
+
+/**
+ * Returns the failed checks of a node, without those that only repeat the lack of a leader
+ * or a full disk, which are findings of their own.
+ */
+function omitSymptoms(
+  status: NonNullable<NodeSnapshot["status"]>,
+  snapshot: ClusterSnapshot,
+): typeof status.failedChecks {
+  return status.failedChecks.filter(({ name, problem }) =>
+    name === "caught_up"
+      ? hasLeader(snapshot) && !hasFullDisk(status)
+      : hasLeader(snapshot) || problem !== "no leader"
+  );
 }
 
 /** Describes how long a node has been down, such as "left for 5 s", if gossip knows that. */

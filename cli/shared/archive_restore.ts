@@ -4,10 +4,15 @@ import type { AnyCommand } from "../options/commander.ts";
 /** Matches the URL of an archive, as opposed to the path of a file. */
 const URL_PATTERN = /^[a-z][a-z0-9+]*:\/\//i;
 
+/** Reports whether an argument is the URL of an archive. */
+export function isArchiveUrl(argument: string): boolean {
+  return URL_PATTERN.test(argument);
+}
+
 /** Reports whether a parsed command restores from an archive. */
 export function isArchiveRestore(command: AnyCommand): boolean {
   return command.name() === "restore" &&
-    URL_PATTERN.test(command.args[0] ?? "");
+    isArchiveUrl(command.args[0] ?? "");
 }
 
 /** Reports whether a parsed command restores a whole cluster from an archive. */

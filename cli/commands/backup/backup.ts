@@ -39,6 +39,7 @@ import {
   writeStream,
 } from "../../../net/os/terminal.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { isArchiveUrl } from "../../shared/archive_restore.ts";
 import { logListOption } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
@@ -147,6 +148,7 @@ async function runBackup(
       "cannot write a backup to a terminal: redirect it to a file or a pipe",
     );
   }
+  checkIsNoUrl(path, "To back up continuously, use `proglog backup enable`");
   const clock = createClock();
   const throttleOptions = {
     clock,
@@ -312,6 +314,10 @@ export function verifyCommand(): AnyCommand {
     if (path === undefined) {
       return await verifyArchive(readClientOptions(cmd), { deep });
     }
+    checkIsNoUrl(
+      path,
+      "To check the cluster's archive, run the command without it",
+    );
     using backup = await openBackup(path);
     const contents = await inspectBackup(backup.disk, backup.path);
     if (json) printJson(contentsToJson(contents));
@@ -320,6 +326,15 @@ export function verifyCommand(): AnyCommand {
       printNotice(warning);
     }
   });
+}
+
+/** Throws `invalid_argument` with the advice if the path of a backup file is a URL. */
+function checkIsNoUrl(path: string, advice: string): void {
+  if (!isArchiveUrl(path)) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot use ${path} as a backup file: it is the URL of an archive. ${advice}`,
+  );
 }
 
 function contentsToJson({ head, logs, sections, fileBytes }: BackupContents) {

@@ -91,6 +91,7 @@ Deno.test("the backup and restore commands", async (t) => {
         [path("log.yaml"), /not a proglog backup/],
         [path("missing"), /it does not exist/],
         [cluster.directory, /it is a directory/],
+        [`file://${cluster.directory}`, /URL of an archive.*without it/],
         // An endless input must be rejected before it fills TMPDIR.
         ["/dev/zero", /not a proglog backup/],
       ] as const
@@ -99,5 +100,7 @@ Deno.test("the backup and restore commands", async (t) => {
       assert.equal(code, 1, input);
       assert.match(err, message);
     }
+    const taken = await cluster.run(["backup", `file://${cluster.directory}`]);
+    assert.match(taken.err, /URL of an archive.*backup enable/);
   });
 });

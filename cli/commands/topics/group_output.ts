@@ -26,7 +26,7 @@ import {
   parseCursorName,
   QUEUE_NAME_DEFAULT,
 } from "../../../core/text/vocabulary.ts";
-import { MINUTE_MS } from "../../../core/timing/time.ts";
+import { MINUTE_MS, SECOND_MS } from "../../../core/timing/time.ts";
 import { formatBoundedAge } from "../../../core/timing/age.ts";
 
 /** The number of topics that a row of the list names. Further ones are counted. */
@@ -374,16 +374,18 @@ export function groupSummaryToJson(
  * the first open job of its log ends. Later jobs, and jobs that have returned from its
  * store, may have ended since then. With open jobs, the time is therefore shown only if
  * it is recent and there are workers. An older one would make a busy queue look idle.
+ * A reset or a restore also sets the time, so without members it is labeled as a change.
  */
 function formatActivity(
   { kind, type, lag, activeMs, memberCount }: Reader,
   nowMs: number,
 ): string {
   const age = formatAge(activeMs, nowMs);
-  if (kind !== "queue" && type !== "share") return age;
+  const hasJobs = kind === "queue" || type === "share";
   const isBusy = memberCount > 0 && activeMs !== undefined &&
     nowMs - activeMs <= MINUTE_MS;
-  if (lag.records > 0 && !isBusy) return "unknown";
-  const isPast = activeMs !== undefined && activeMs <= nowMs + MINUTE_MS;
-  return isPast ? `at most ${age}` : age;
+  if (hasJobs && lag.records > 0 && !isBusy) return "unknown";
+  if (activeMs === undefined || activeMs > nowMs + MINUTE_MS) return age;
+  if (memberCount === 0) return `changed ${age}`;
+  return hasJobs && nowMs - activeMs >= SECOND_MS ? `at most ${age}` : age;
 }

@@ -81,7 +81,7 @@ function describeGroup(group: Group): string {
     group.type === "consumer" && "consumer protocol",
     // A share group does not record the end of every job.
     memberCount === 0 && group.type !== "share" &&
-    `last active ${formatAge(Number(activeMs))}`,
+    `last changed ${formatAge(Number(activeMs))}`,
     owner !== "" && `owned by ${owner}`,
   ].filter(Boolean).join(", ");
 }

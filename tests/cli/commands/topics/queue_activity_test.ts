@@ -11,7 +11,7 @@ Deno.test("groups does not report a queue as inactive while its first job is ope
     await expect("groups", /^mail .* unknown +-$/m);
     await expect("groups describe mail --kind queue", /^active +unknown$/m);
     await expect("queues discard mail 0 --yes", /0/);
-    await expect("groups", /^mail .* at most \d+ s ago +-$/m);
+    await expect("groups", /^mail .* changed \d+ s ago +-$/m);
   }));
 
 Deno.test("formatGroupTable() shows the activity of a share group like that of a queue", () => {
@@ -22,14 +22,18 @@ Deno.test("formatGroupTable() shows the activity of a share group like that of a
       name: "a",
       type: "share",
       state: "Stable",
+      memberCount: 1,
       activeMs: 1,
       lag,
       topics,
     };
-    return formatGroupTable([group as never], { nowMs: 5_001, width: 200 })[1];
+    return formatGroupTable([group as never], {
+      nowMs: 300_001,
+      width: 200,
+    })[1];
   };
   assert.match(format(1), / unknown +-$/);
-  assert.match(format(0), / at most 5 s ago +-$/);
+  assert.match(format(0), / at most 5 min ago +-$/);
 });
 
 Deno.test("formatGroupTable() shows the recent activity of a queue whose workers have a backlog", () => {
@@ -49,3 +53,12 @@ Deno.test("formatGroupTable() shows the recent activity of a queue whose workers
   assert.match(format(5_001), / at most 5 s ago +-$/);
   assert.match(format(600_001), / unknown +-$/);
 });
+
+Deno.test("groups does not present the restore of a position as the activity of its reader", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("produce -t orders a b", /1/);
+    await expect("consume -t orders --cursor billing -n 1", /a/);
+    await expect("backup $D/b.backup", /./);
+    await expect("backup restore $D/b.backup --topic orders=copy", /restored/);
+    await expect("groups", /^billing .* copy .* changed \d+ s ago /m);
+  }));

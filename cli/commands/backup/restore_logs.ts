@@ -35,7 +35,6 @@ import type { LogId } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import { skipRecords } from "../../../core/log/record/record_walk.ts";
-import { isOutage } from "../../../core/outcomes.ts";
 import { parsePartition } from "../../../core/text/vocabulary.ts";
 import type {
   ConsumeBatch,
@@ -55,6 +54,7 @@ import { DeltaExpander } from "../copy/stream_deltas.ts";
 import { CLOSED_LABEL, streamLabels } from "../copy/stream_metadata.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import { selectCommitted } from "./committed_records.ts";
+import { findDisturbance } from "./disturbances.ts";
 import {
   type EndedJob,
   type EndedJobs,
@@ -74,7 +74,6 @@ import {
   checkNotShifted,
   checkPosition,
   checkResumable,
-  findLostPosition,
   foreignRecordError,
   unresumableError,
 } from "./resume_checks.ts";
@@ -315,9 +314,10 @@ export async function restoreLogs(
   const selections = options.selections.filter(({ name }) => !filled.has(name));
   const endOffsets = await fillLogs({ ...options, selections }).catch(
     async (error) => {
-      const context = { ...options, selections };
-      throw await findConcurrentRestore(context, error) ??
-        findLostPosition(selections.map(({ name }) => name), error) ?? error;
+      const targets = selections.map(({ log, name }) => (
+        { from: log.name, to: name }
+      ));
+      throw await findDisturbance(options.client, targets, error) ?? error;
     },
   );
   await markFilled({ ...options, selections }, endOffsets);
@@ -336,50 +336,6 @@ export async function previewResume(
   for (const { log, name } of selections) {
     if (filled.has(name)) continue;
     await checkResumable({ client, log: name }, log, toSourceId(contents, log));
-  }
-}
-
-/** Returns the error to report if another restore of the same logs has caused a failure. */
-async function findConcurrentRestore(
-  { client, selections }: RestoreLogsOptions,
-  cause: unknown,
-): Promise<ProglogError | undefined> {
-  if (!isProglogError(cause)) return undefined;
-  const toError = (log: string, activity: string): ProglogError =>
-    new ProglogError(
-      "conflict",
-      `Cannot continue the restore of topic "${
-        parsePartition(log).topic
-      }": another restore ${activity}`,
-      { details: { kind: "restore_concurrent" }, cause },
-    );
-  // The requests of one run are sequential, so its own imports interrupt none of them.
-  if (cause.details.kind === "queue_imported") {
-    return toError(`${cause.details.log}`, "is writing it");
-  }
-  if (isOutage(cause)) return undefined;
-  for (const { name } of selections) {
-    const info = await findLogIfPossible(client, name);
-    // Only the last step of a restore replaces the position with the origin.
-    if (
-      info && ORIGIN_LABEL in info.labels && readPositions(info).length === 0
-    ) {
-      return toError(name, "has written it");
-    }
-  }
-  return undefined;
-}
-
-/** Describes a log, or returns undefined on a failure, which must not hide the caller's result. */
-async function findLogIfPossible(
-  client: ProglogClient,
-  log: string,
-): Promise<LogInfo | undefined> {
-  try {
-    return await findLog({ client, log });
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
-    return undefined;
   }
 }
 
@@ -419,6 +375,7 @@ async function fillLogs(
     );
     if (overrun !== undefined) throw foreignRecordError(overrun.endOffset - 1);
   }
+  await checkSameLogs(targets);
   // A queue resolves letters, so the state of its dead-letter log is restored first.
   const letterLogs = selections.flatMap((selection) =>
     findLetterSelection(options, selection) ?? []
@@ -453,7 +410,18 @@ async function fillLogs(
     await restoreQueueLimits(client, { ...selection, sections });
   }
   await restoreLedgers(options);
+  await checkSameLogs(targets);
   return endOffsets;
+}
+
+/**
+ * Throws if a target was deleted or renamed. The requests that follow its records address
+ * it by name, and would succeed in another topic that has taken the name.
+ */
+async function checkSameLogs(
+  targets: ReadonlyMap<LogId, readonly CopyTarget[]>,
+): Promise<void> {
+  for (const target of [...targets.values()].flat()) await target.describe();
 }
 
 /** Restores job IDs and results, and then the schedules, which start to add jobs. */

@@ -1,5 +1,8 @@
 /** Tests the restore of a topic that an operator changes before it is complete. */
 import assert from "node:assert/strict";
+import { openBackup } from "../../../../cli/commands/backup/backup.ts";
+import { inspectBackup } from "../../../../cli/commands/backup/read_backup.ts";
+import { restoreLogs } from "../../../../cli/commands/backup/restore_logs.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
 async function run(cluster: TestCluster, line: string): Promise<string> {
@@ -63,3 +66,46 @@ Deno.test("backup restore rejects a topic to which another writer has appended",
   assert.equal(code, 1);
   assert.match(err, /another writer appended .* near offset 3/);
 });
+
+const REMOVALS: Readonly<Record<string, readonly string[]>> = {
+  deleted: ["topics delete pay --yes"],
+  renamed: ["topics rename pay moved"],
+  replaced: ["topics delete pay --yes", "topics create pay"],
+};
+
+for (const [event, changes] of Object.entries(REMOVALS)) {
+  Deno.test(`restoreLogs() reports a topic that is ${event} while it runs`, async () => {
+    await using cluster = await TestCluster.start();
+    await run(cluster, "topics create source");
+    await run(cluster, "produce --topic source a b c");
+    await cluster.client.cursors.put({ log: "source", cursor: "c", offset: 0 });
+    const path = `${cluster.directory}/f`;
+    await run(cluster, `backup take ${path}`);
+    using backup = await openBackup(path);
+    const contents = await inspectBackup(backup.disk, backup.path);
+    const log = contents.logs.find(({ name }) => name === "source")!;
+    // The cursor is restored after the records.
+    const { cursors } = cluster.client;
+    const put = cursors.put.bind(cursors);
+    cursors.put = async (...args) => {
+      for (const change of changes) await run(cluster, change);
+      return await put(...args);
+    };
+    const restoring = restoreLogs({
+      disk: backup.disk,
+      path: backup.path,
+      contents,
+      client: cluster.client,
+      status: await cluster.client.status(),
+      selections: [{ log, name: "pay" }],
+      stored: new Map(),
+      ledgers: new Map(),
+      onRecords: () => undefined,
+    });
+    await assert.rejects(restoring, {
+      code: "not_found",
+      message: /"pay": it was deleted or renamed.* --topic source=NEW-NAME/,
+      details: { kind: "restore_disturbed" },
+    });
+  });
+}

@@ -16,15 +16,20 @@ import type { LogInfo, ProglogClient } from "../../net/client/mod.ts";
 /** Returns the partition of a log. */
 export type PartitionLookup = (log: string) => Partition;
 
-/** Asks the cluster which of `logs` are partitions of larger topics. */
+/**
+ * Asks the cluster which of `logs` are partitions of larger topics. To save requests, it
+ * does not ask about a topic of which it has only partition 0, except for `selectedTopic`.
+ */
 export async function lookUpPartitions(
   client: Pick<ProglogClient, "topics">,
   logs: readonly string[],
+  selectedTopic?: string,
 ): Promise<PartitionLookup> {
   const counts = new Map<string, number>();
   for (const log of logs) {
     const { topic, partition } = parsePartition(log);
-    if (partition === 0 || counts.has(topic)) continue;
+    const isNeeded = partition > 0 || topic === selectedTopic;
+    if (!isNeeded || counts.has(topic)) continue;
     counts.set(topic, await countPartitions(client, topic));
   }
   return (log) => {

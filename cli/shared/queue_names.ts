@@ -25,13 +25,21 @@ export type QueueName = Pick<
   "log" | "queue" | "place" | "siblings"
 >;
 
-/** Adds the partition and the siblings to each queue of a listing. */
+/**
+ * Adds the partition and the siblings to each queue of a listing. `selectedTopic` is the
+ * topic or the log that the command names, if any.
+ */
 export async function nameQueues(
   client: Pick<ProglogClient, "topics">,
   queues: readonly QueueInfo[],
+  selectedTopic?: string,
 ): Promise<NamedQueue[]> {
   const byLog = Map.groupBy(queues, ({ log }) => log);
-  const findPartition = await lookUpPartitions(client, [...byLog.keys()]);
+  const findPartition = await lookUpPartitions(
+    client,
+    [...byLog.keys()],
+    selectedTopic,
+  );
   return queues.map((info) => ({
     ...info,
     place: findPartition(info.log),

@@ -1,13 +1,8 @@
 /** `proglog queues pause` and `proglog queues resume`: stop and restart the assignment of jobs. */
-import { isProglogError } from "../../../core/errors.ts";
-import type {
-  ProglogClient,
-  QueuePauseResult,
-} from "../../../net/client/mod.ts";
+import type { QueuePauseResult } from "../../../net/client/mod.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { readClientOptions } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
-import { toPartition } from "../../shared/partitions.ts";
 import { formatCount } from "../../shared/queue_table.ts";
 import { printEscaped, printJson } from "../../terminal/output.ts";
 import {
@@ -18,7 +13,6 @@ import {
 import {
   describeNamedQueue,
   describeTopicQueue,
-  type NamedQueue,
 } from "../../shared/queue_names.ts";
 
 type Action = "pause" | "resume";
@@ -61,26 +55,12 @@ function definePauseCommand(action: Action, summary: string): AnyCommand {
       if (!options.json) {
         const title = isWholeTopic
           ? describeTopicQueue(selection.name, queue)
-          : await describePartitionQueue(client, info);
+          : describeNamedQueue(info);
         return printEscaped(formatResult(action, title, result));
       }
       printJson({ ...target, paused: action === "pause", ...result });
     });
   });
-}
-
-/** Describes the queue of one partition. The name of partition 0 does not show that there are others. */
-async function describePartitionQueue(
-  { logs }: ProglogClient,
-  info: NamedQueue,
-): Promise<string> {
-  try {
-    const place = toPartition(await logs.describe(info.log));
-    return describeNamedQueue({ ...info, place });
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
-    return describeNamedQueue(info);
-  }
 }
 
 function formatResult(

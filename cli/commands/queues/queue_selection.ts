@@ -150,7 +150,7 @@ export function listLogQueues(
   };
   return withTopicWarning(client, advice, async () => {
     const queues = client.queues.list(log === undefined ? {} : { log });
-    return await nameQueues(client, await Array.fromAsync(queues));
+    return await nameQueues(client, await Array.fromAsync(queues), log);
   });
 }
 
@@ -172,5 +172,5 @@ export async function listTopicQueues(
     ({ log }) => log,
   );
   const found = selected.flatMap(({ log }) => byLog.get(log) ?? []);
-  return await nameQueues({ topics }, found);
+  return await nameQueues({ topics }, found, name);
 }

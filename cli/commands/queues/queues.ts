@@ -348,17 +348,20 @@ async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
   await withClient(options, async (client) => {
     for (const info of await resolveQueues(client, selection)) {
       const place = getPlace(info);
-      if (
-        selection.kind === "topic" && isOneOfSeveral(place) && !options.json
-      ) {
+      const hasHeading = selection.kind === "topic" && isOneOfSeveral(place);
+      if (hasHeading && !options.json) {
         printEscaped(`${describePartition(place)}:`);
       }
+      // The other partitions of the topic may have jobs.
+      const emptyMessage = isOneOfSeveral(place) && !hasHeading
+        ? `${query.emptyMessage} in ${describePartition(place)}`
+        : query.emptyMessage;
       const listing = await listJobs(client, info, query);
       const isTable = !options.json && listing.jobs.length > 0;
       const logs = isTable
         ? await describeJobLogs(client, info, listing.jobs)
         : {};
-      printJobs(listing, { ...options, ...query, logs, skewMs });
+      printJobs(listing, { ...options, emptyMessage, logs, skewMs });
     }
   });
 }

@@ -3,10 +3,13 @@ import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import { hasStoredJobs } from "../../../core/cluster/queues/store_state.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
+import { isProglogError } from "../../../core/errors.ts";
 import type { OffsetRange } from "../../../core/pack/run.ts";
 import type { JobDiscard } from "../../../net/client/jobs.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { ImportedJob } from "../../../net/service/queues/setup/store_import.ts";
+import { describeTopicQueue } from "../../shared/queue_names.ts";
+import { printNotice } from "../../terminal/output.ts";
 import type { EndedJob, EndedJobs } from "./ended_jobs.ts";
 import type { BackupLog } from "./read_backup.ts";
 import type { StoredJobs } from "./stored_jobs.ts";
@@ -215,6 +218,26 @@ export async function restoreQueueLimits(
       isTopic: true,
       limits: { ...limits, resultTtlMs: BigInt(limits.resultTtlMs ?? 0) },
     });
+    if (limits.ignoresDelays) await ignoreDelays(client, { log: name, queue });
+  }
+}
+
+/**
+ * Makes the restored queue of a share group ignore delays, as the original did. It only
+ * warns if the caller may not manage the group, because the rest needs no such permission.
+ */
+async function ignoreDelays(
+  { queues }: ProglogClient,
+  options: { readonly log: string; readonly queue: string },
+): Promise<void> {
+  try {
+    await queues.import({ options, isTopic: true, ignoresDelays: true });
+  } catch (error) {
+    if (!isProglogError(error, "permission_denied")) throw error;
+    const subject = describeTopicQueue(options.log, options.queue);
+    printNotice(
+      `warning: ${subject} applies the delays of records until proglog.delays.enable=false is set with \`proglog groups set\`: ${error.message}`,
+    );
   }
 }
 

@@ -19,7 +19,10 @@ import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { QUEUE_RESULT_TTL_MAX_MS } from "../../../../core/limits.ts";
 import { describeQueueName } from "../../../../core/cluster/logs/log_descriptions.ts";
 import { quoteName } from "../../../../core/names.ts";
-import { describeQueue } from "../../../../core/text/vocabulary.ts";
+import {
+  describeQueue,
+  parseCursorName,
+} from "../../../../core/text/vocabulary.ts";
 import type { PutQueueRequest } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Plain } from "../../../rpc/types.ts";
 import { parseLogName } from "../../access/guard.ts";
@@ -33,6 +36,7 @@ import type { RaftGroup } from "../../raft_group.ts";
 import { executeChange, raiseForRequest } from "../../requests/level_raise.ts";
 import { createTopic } from "../../topics/topic_changes.ts";
 import type { Call } from "../../types.ts";
+import { releaseDelayedJobs } from "../store/delay_release.ts";
 import { openQueue, parseSettings, requireOptions } from "./open_queue.ts";
 
 type Request = Plain<PutQueueRequest>;
@@ -78,7 +82,31 @@ export async function putTopicQueue(
     await executeChange({ replica, call }, encodeSettingsChange(change));
     raftGroup.consumers.queues.limitsChanged(change, change.previous);
   }
+  if (requestsIgnoredDelays(request)) {
+    await endDelays(raftGroup, call, { topic, queue });
+  }
   return { partitions: topic.logIds.length };
+}
+
+/** Reports whether a request makes the queue of a share group ignore delays. */
+function requestsIgnoredDelays(request: Request): boolean {
+  const { queue } = requireOptions(request);
+  return request.ignoresDelays === true && parseCursorName(queue) !== undefined;
+}
+
+/** Makes the jobs due that a queue had delayed before it began to ignore delays. */
+async function endDelays(
+  raftGroup: RaftGroup,
+  { signal }: Call,
+  { topic, queue: name }: { readonly topic: Topic; readonly queue: string },
+): Promise<void> {
+  const { replica, consumers } = raftGroup;
+  for (const logId of topic.logIds) {
+    const state = replica.queues.get({ logId, name });
+    if (state === undefined) continue;
+    consumers.queues.restart(state);
+    await releaseDelayedJobs(raftGroup, consumers.queues.open(state), signal);
+  }
 }
 
 /** Throws `invalid_argument` for an invalid request, so that it creates no topic. */
@@ -160,6 +188,7 @@ function planLimits(
     if (value === undefined || value === (previous[key] ?? 0)) continue;
     settings.set(key, value === 0 ? "" : String(value));
   }
+  if (requestsIgnoredDelays(request)) settings.set("ignoresDelays", "1");
   const access = settings.size === 0 ? "use" : "manage";
   for (const cursor of topic.logIds.map((logId) => ({ logId, name }))) {
     if (!replica.queues.get(cursor)) authorizeNewQueue(raftGroup, peer, cursor);

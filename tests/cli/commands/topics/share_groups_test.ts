@@ -193,3 +193,27 @@ Deno.test("a share group is a work queue", async (t) => {
     assert.deepEqual(await member.fetch(), [2]);
   });
 });
+
+Deno.test("a share group still ignores delays after the restore of its topic", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  const run = async (line: string): Promise<string> => {
+    const { code, out, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 0, err);
+    return out;
+  };
+  await run("topics create pay");
+  {
+    await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+    assert.deepEqual(await (await join(kafka, "pay")).fetch(0), []);
+  }
+  const delayed = { log: "pay", delayMs: HOUR_MS, expectNextOffset: 0 };
+  await cluster.client.produce("a", delayed);
+  await run(`backup take ${cluster.directory}/f`);
+  await run("topics delete pay --yes");
+  await run(`backup restore ${cluster.directory}/f --topic pay`);
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  assert.deepEqual(await (await join(kafka, "pay")).fetch(5_000), [0]);
+  assert.doesNotMatch(await run("groups describe pay"), /OVERRIDDEN/);
+});

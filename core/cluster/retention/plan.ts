@@ -29,7 +29,7 @@ export interface Plan {
     /** The parts of `count`, by log ID and queue name. */
     readonly countsByLog: ReadonlyMap<number, ReadonlyMap<string, number>>;
   };
-  /** Upper bound of the unresolved dead letters that the change deletes. */
+  /** Upper bound of the unresolved dead jobs that the change deletes. */
   readonly letters?: number;
   /**
    * The cursors that are moved or deleted, sorted by name. The list may be

@@ -131,10 +131,11 @@ export function planDeletion(
 ): Plan {
   const { name, nextOffset, startOffset } = log;
   const queuesByName = new Map(queues.map((queue) => [queue.name, queue]));
+  const letters = (countLetters?.(nextOffset) ?? 0) + countStoredDead(queues);
   return {
     change: `delete topic ${name}`,
     ...summarizeDeletedRecords(log, nextOffset - startOffset),
-    ...(countLetters && { letters: countLetters(nextOffset) }),
+    ...(letters > 0 && { letters }),
     ...summarizeAffectedCursors(
       cursors.map((cursor) =>
         describeDeletion(log, cursor, queuesByName.get(cursor.name))
@@ -263,8 +264,10 @@ export function planCursorDeletion(
       describeLog(catalog, log.name, escapeInvisible)
     }`
     : describeLogQueue(catalog, queue, escapeInvisible);
+  const letters = countStoredDead(queue === undefined ? [] : [queue]);
   return {
     ...NO_EFFECT,
+    ...(letters > 0 && { letters }),
     remarks: queue === undefined ? [] : [
       ...describeStoredJobs([queue]),
       ...log.nextOffset > log.startOffset ? [QUEUE_RESTARTS] : [],
@@ -309,6 +312,14 @@ export function describeGaps(logs: readonly LogState[]): string[] {
     mayHaveGaps(log) && log.nextOffset > log.startOffset
   );
   return isBound ? ["the counts may include offsets without a record"] : [];
+}
+
+/**
+ * Returns the number of dead jobs in the stores of queues. A share group keeps them there
+ * instead of in a dead-letter log, so they are deleted with the queue.
+ */
+function countStoredDead(queues: readonly QueueState[]): number {
+  return queues.reduce((sum, { store }) => sum + store.summary.dead, 0);
 }
 
 /** Returns a remark on the open jobs in the stores of queues that a change deletes. */

@@ -217,3 +217,34 @@ Deno.test("a share group still ignores delays after the restore of its topic", a
   assert.deepEqual(await (await join(kafka, "pay")).fetch(5_000), [0]);
   assert.doesNotMatch(await run("groups describe pay"), /OVERRIDDEN/);
 });
+
+Deno.test("the plan of a deletion counts the dead jobs of a share group", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  const run = async (line: string): Promise<string> => {
+    const { code, out, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 0, err);
+    return out;
+  };
+  await run("topics create pay");
+  await run("produce --topic pay a");
+  await run("groups set pay share.auto.offset.reset=earliest");
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const member = await join(kafka, "pay");
+  assert.deepEqual(await member.fetch(), [0]);
+  await member.acknowledge(0, REJECT);
+  await until(
+    "the dead record is listed",
+    async () => /rejected/.test(await run("queues failures pay")),
+  );
+  const leave = { groupId: "pay", memberId: "m", memberEpoch: -1 };
+  await kafka.request(SHARE_GROUP_HEARTBEAT, 1, leave);
+  const deletions = [
+    "topics delete pay",
+    "groups delete kafka/pay --kind queue --topic pay",
+  ];
+  for (const line of deletions) {
+    assert.match(await run(`${line} --dry-run`), /this deletes 1 dead job,/);
+  }
+});

@@ -22,6 +22,9 @@ export interface TopicCursorChange {
   readonly apply: (log: string, mode: Mode) => Promise<Plan>;
 }
 
+/** Matches a count in a remark, as in "this deletes 3 dead jobs". */
+const COUNT_PATTERN = / \d+ /;
+
 /** Returns a function that keeps the items in the logs of a topic, ordered by partition. */
 export async function selectByTopic(
   { topics }: ProglogClient,
@@ -67,7 +70,7 @@ export async function changeTopicCursor(
   }
   if (mode === "do") await applyAll(change, { logs, plans });
   const missingCount = allLogs.length - logs.length;
-  const remarks = [...new Set(logs.flatMap((log) => plans.get(log)!.remarks))];
+  const remarks = mergeRemarks(partitions, plans);
   return {
     ...plans.get(logs[0]!)!,
     change: `${verb} ${title}`,
@@ -78,6 +81,24 @@ export async function changeTopicCursor(
       `the cursor does not exist in ${missingCount} of ${allLogs.length} partitions`,
     ],
   };
+}
+
+/**
+ * Returns the distinct remarks of the plans, which are keyed by log. A remark with a count
+ * covers only its partition, so it names that partition if the topic has several.
+ */
+function mergeRemarks(
+  partitions: readonly { readonly partition: number; readonly log: string }[],
+  plans: ReadonlyMap<string, Plan>,
+): string[] {
+  const remarks = partitions.flatMap(({ partition, log }) =>
+    (plans.get(log)?.remarks ?? []).map((remark) =>
+      partitions.length > 1 && COUNT_PATTERN.test(remark)
+        ? `partition ${partition}: ${remark}`
+        : remark
+    )
+  );
+  return [...new Set(remarks)];
 }
 
 /** Applies a change to each log, and replaces its plan. An error says how far it got. */

@@ -10,8 +10,9 @@ import { type NodeSnapshot, takeClusterSnapshot } from "./cluster_snapshot.ts";
 import { withClient } from "./connection.ts";
 import { listMissingGrants, toViewPermission } from "./filtered_listing.ts";
 import {
+  describeLocalSkew,
+  describeWrongAges,
   findWrongClocks,
-  formatSkew,
   getReferenceTimeMs,
 } from "./wrong_clocks.ts";
 
@@ -31,9 +32,7 @@ export async function readClusterSkewMs(
 ): Promise<number> {
   const skewMs = await measureClusterSkewMs(options);
   if (skewMs !== 0) {
-    printNotice(
-      `warning: this machine's clock is ${formatSkew(-skewMs)} the cluster's`,
-    );
+    printNotice(`warning: ${describeLocalSkew(skewMs)}`);
   }
   return skewMs;
 }
@@ -74,7 +73,7 @@ export function describeLeaderClock(
 ): string | undefined {
   for (const [{ name, role }, problem] of findWrongClocks(nodes, Date.now())) {
     if (role !== "leader") continue;
-    return `warning: the ages may be wrong, because ${name} leads and ${problem}`;
+    return `warning: ${describeWrongAges({ leader: name, problem })}`;
   }
   return undefined;
 }

@@ -1,9 +1,8 @@
 /** Tells the user that a listing or a copy covers topics whose restore is incomplete. */
-import { isBeingRestored } from "../../core/cluster/logs/retention_pause.ts";
-import { escapeInvisible } from "../../core/names.ts";
 import type { ProglogClient } from "../../net/client/mod.ts";
 import { printNotice } from "../terminal/output.ts";
 import { listLogsIfPossible } from "./partitions.ts";
+import { describeIncompleteRestores } from "./restore_notices.ts";
 
 /**
  * Prints a note on stderr for each topic whose restore is incomplete. `name` selects one
@@ -16,18 +15,8 @@ export async function warnOfIncompleteRestores(
     readonly prefix?: string;
   },
 ): Promise<void> {
-  const topics = new Set<string>();
-  for (const log of await listLogsIfPossible(client, prefix)) {
-    const { topic = log.name } = log;
-    if (name !== undefined && name !== topic && name !== log.name) continue;
-    const labels = new Map(Object.entries(log.labels));
-    if (isBeingRestored({ labels })) topics.add(topic);
-  }
-  for (const topic of topics) {
-    printNotice(
-      `the restore of topic ${
-        escapeInvisible(topic)
-      } is incomplete, so it may lack records, queues and schedules; if \`proglog backup restore\` was interrupted, run it again`,
-    );
-  }
+  const logs = (await listLogsIfPossible(client, prefix)).filter((log) =>
+    name === undefined || name === log.topic || name === log.name
+  );
+  for (const notice of describeIncompleteRestores(logs)) printNotice(notice);
 }

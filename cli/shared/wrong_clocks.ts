@@ -81,6 +81,18 @@ export function getReferenceTimeMs(
   return differs && !sole.hasJumped ? nowMs + sole.aheadMs : nowMs;
 }
 
+/** Describes a local clock that the cluster's clock is `skewMs` ahead of. */
+export function describeLocalSkew(skewMs: number): string {
+  return `this machine's clock is ${formatSkew(-skewMs)} the cluster's`;
+}
+
+/** Describes the effect of a leader's wrong clock. `problem` is from `findWrongClocks`. */
+export function describeWrongAges(
+  { leader, problem }: { readonly leader: string; readonly problem: string },
+): string {
+  return `the ages may be wrong, because ${leader} leads and ${problem}`;
+}
+
 /** Formats the difference between two clocks, such as "5 min ahead of". */
 export function formatSkew(aheadMs: number): string {
   const direction = aheadMs > 0 ? "ahead of" : "behind";

@@ -22,6 +22,7 @@ import {
 } from "./access_forms.ts";
 import { call } from "./api.ts";
 import { ChangeDialog } from "./change_dialog.ts";
+import { getNowMs } from "./clock.ts";
 import { errorMessage, formatCount, formatTime } from "./format.ts";
 import { usePolling } from "./polling.ts";
 import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
@@ -209,7 +210,7 @@ function formatState({ kind, state, isRevoked, untilMs }: Entry): string {
   if (kind === "password") return "valid";
   if (kind !== "token" && kind !== "certificate") return state;
   if (untilMs === undefined) return "valid";
-  return Number(untilMs) <= Date.now()
+  return Number(untilMs) <= getNowMs()
     ? "expired"
     : `until ${formatTime(Number(untilMs)).slice(0, 10)}`;
 }
@@ -338,7 +339,7 @@ function createToken(): NewToken {
     crypto.getRandomValues(new Uint8Array(32)),
     (byte) => byte.toString(16).padStart(2, "0"),
   );
-  return { secret: `proglog_${digits.join("")}`, createdMs: Date.now() };
+  return { secret: `proglog_${digits.join("")}`, createdMs: getNowMs() };
 }
 
 function renderField(

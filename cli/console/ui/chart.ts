@@ -5,6 +5,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import { computeAxisMax, findClippedPeak } from "./chart_scale.ts";
+import { getNowMs } from "./clock.ts";
 import { html } from "./view.ts";
 
 const HEIGHT = 108;
@@ -180,7 +181,7 @@ function createPlot(
  * single sample, uPlot's default would span a day.
  */
 function computeTimeRange(times: ArrayLike<number>): [number, number] {
-  const lastTime = times[times.length - 1] ?? Date.now() / 1_000;
+  const lastTime = times[times.length - 1] ?? getNowMs() / 1_000;
   const dataSpanS = lastTime - (times[0] ?? lastTime);
   return [
     lastTime - Math.min(SPAN_S.max, Math.max(SPAN_S.min, dataSpanS)),

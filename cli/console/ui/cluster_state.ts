@@ -4,6 +4,7 @@
  */
 import { useEffect, useState } from "preact/hooks";
 import { call, GET_SERVERS, isDenied } from "./api.ts";
+import { getNowMs, updateSkew } from "./clock.ts";
 import type {
   LogStatus,
   NodeStatus,
@@ -113,7 +114,8 @@ async function fetchCluster(previous: Cluster): Promise<Cluster> {
       const isUnreachable = status === undefined && !hasLeaderContact(replica);
       return { server, status, replica, isUnreachable };
     }).sort((a, b) => a.server.id < b.server.id ? -1 : 1);
-    const snapshot = { atMs: Date.now(), nodes: responding };
+    updateSkew(nodes);
+    const snapshot = { atMs: getNowMs(), nodes: responding };
     const history = await extendHistory(previous, snapshot, servers);
     const logs = (leader ?? responding[0])?.logs ?? [];
     return {
@@ -161,7 +163,7 @@ async function fetchHistory(servers: readonly Server[]): Promise<Sample[]> {
     ),
   );
   const perNode = responses.map((response) => response?.samples ?? []);
-  return mergeSamples(perNode, Date.now());
+  return mergeSamples(perNode, getNowMs());
 }
 
 function callNode<Result>({ rpcAddr }: Server, method: string) {

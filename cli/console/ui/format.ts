@@ -5,6 +5,7 @@ import {
   formatSize,
 } from "../../../core/text/units.ts";
 import { MINUTE_MS } from "../../../core/timing/time.ts";
+import { getNowMs } from "./clock.ts";
 
 /** Formats a rounded number with thousands separators. */
 export function formatCount(value: number): string {
@@ -64,7 +65,7 @@ const JUST_NOW_THRESHOLD_MS = 5_000;
 /** Formats a Unix time relative to the present, such as "3 min ago". 0 is "never". */
 export function formatAge(timeMs: number): string {
   if (timeMs === 0) return "never";
-  const ageMs = Date.now() - timeMs;
+  const ageMs = getNowMs() - timeMs;
   if (ageMs < -MINUTE_MS) return formatElapsed(ageMs);
   return ageMs < JUST_NOW_THRESHOLD_MS ? "now" : `${formatDuration(ageMs)} ago`;
 }

@@ -1,6 +1,7 @@
 /** Lists groups, and keeps the history of the lag of a group while its page is open. */
 import { useRef } from "preact/hooks";
 import { call, listAll } from "./api.ts";
+import { getNowMs } from "./clock.ts";
 import { countWorstCase, type LagTotals, sumGroupLags } from "./lag.ts";
 import type { Group } from "./messages.ts";
 import { type PollState, usePolling } from "./polling.ts";
@@ -48,7 +49,7 @@ export function useGroup(
   const load = async (): Promise<TrackedGroup> => {
     const group = await call<Group>("proglog.v1.Groups/Describe", { name });
     const lag = sumGroupLags(group.topics);
-    const sample = { atMs: Date.now(), records: countWorstCase(lag) };
+    const sample = { atMs: getNowMs(), records: countWorstCase(lag) };
     samples.current = [...samples.current, sample].slice(-SAMPLES_MAX);
     const uncommittedCount = group.topics.reduce(
       (sum, topic) => sum + topic.uncommittedCount,

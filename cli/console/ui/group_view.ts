@@ -228,13 +228,16 @@ interface DialogProps {
 
 function DeleteGroupDialog({ group, onClose }: DialogProps) {
   const { name, topics } = group;
+  const [state, setting] = group.type === "share"
+    ? ["queues, with their open and dead jobs,", "share.auto.offset.reset"]
+    : ["offsets", "auto.offset.reset"];
   const renderResult = () =>
-    html`<p>Its offsets in ${
+    html`<p>Its ${state} in ${
       pluralize(topics.length, "topic")
     } will be deleted. No records are deleted.</p>`;
   return html`
     <${ChangeDialog} title="Delete group ${name}" confirmLabel="Delete"
-      description="A consumer that joins it later starts as its auto.offset.reset setting says."
+      description="A consumer that joins it later starts as its ${setting} setting says."
       method="proglog.v1.Groups/Delete" request=${{ filter: { names: [name] } }}
       checkResult=${checkDeletion} renderResult=${renderResult}
       onClose=${onClose} onDone=${() => location.hash = "#groups"} />

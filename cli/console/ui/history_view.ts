@@ -7,10 +7,14 @@ import { listNamedLogs, toEventLines } from "./event_text.ts";
 import { formatEventTime, Incident } from "./incident.ts";
 import { usePartitions } from "./partitions.ts";
 import { useReport } from "./report.ts";
-import { getInputValue, html, renderFailure } from "./view.ts";
+import { getInputValue, html, renderPollFailure } from "./view.ts";
 import { formatCount } from "./format.ts";
 
 const EVENTS_MAX = 300;
+const NO_INCIDENTS_TEXT =
+  "The available log lines show no leader changes, rejected writes or stalls.";
+const COVERAGE_TEXT =
+  "This history covers at most one day. It lacks the events of unreachable nodes, and those from before a node's restart.";
 
 /** Renders the History page. */
 export function HistoryView() {
@@ -27,18 +31,16 @@ export function HistoryView() {
     `${text}\n${raw}`.toLowerCase().includes(needle)
   );
   return html`
-    ${renderFailure(failure)}
+    ${renderPollFailure({ data: report, failure })}
     ${report === undefined
       ? failure === "" && html`<p class="quiet" role="status">
         Collecting events from all nodes…</p>`
       : html`
+        <p class="quiet">${COVERAGE_TEXT}</p>
         ${report.explanations.length === 0
           ? html`
             <div class="card empty">
-              <p>No incidents.</p>
-              <p
-                class="quiet">The leader did not change in the last day, and no appends were
-                        rejected.</p>
+              <p>${NO_INCIDENTS_TEXT}</p>
             </div>
           `
           : html`<ol class="card timeline">${

@@ -1,5 +1,6 @@
 /** The Internals page: the cluster's versions, storage and limits, and its history. */
 import type { ComponentChild } from "preact";
+import { getNowMs } from "./clock.ts";
 import type { Cluster } from "./cluster_state.ts";
 import { formatDuration } from "./format.ts";
 import { HistoryView } from "./history_view.ts";
@@ -7,7 +8,7 @@ import type { LogStatus } from "./messages.ts";
 import { summarizeCluster } from "./summary.ts";
 import { type Column, renderTable } from "./table.ts";
 import { renderUsage } from "./usage_table.ts";
-import { html, renderClusterDenial } from "./view.ts";
+import { html, renderClusterDenial, renderClusterFailure } from "./view.ts";
 
 const TABS = [["#internals", "Resources"], ["#history", "History"]] as const;
 
@@ -23,9 +24,12 @@ export function InternalsView({ cluster, view }: Props) {
     const current = link === view ? "page" : undefined;
     return html`<a href=${link} aria-current=${current}>${title}</a>`;
   });
-  const content = view === "#history"
-    ? html`<${HistoryView} />`
-    : [renderSummary(cluster), renderUsage(cluster), renderPasses(cluster)];
+  const content = view === "#history" ? html`<${HistoryView} />` : [
+    renderClusterFailure(cluster),
+    renderSummary(cluster),
+    renderUsage(cluster),
+    renderPasses(cluster),
+  ];
   return html`
     <div class="head">
       <h2>Internals</h2>
@@ -37,7 +41,7 @@ export function InternalsView({ cluster, view }: Props) {
 
 /** Renders the cluster's version, certificate expiry, default retention and storage. */
 function renderSummary({ snapshot }: Cluster): ComponentChild {
-  const items = summarizeCluster(snapshot?.nodes ?? [], Date.now())
+  const items = summarizeCluster(snapshot?.nodes ?? [], getNowMs())
     .map(({ name, text, isUrgent }) =>
       html`
         <div>

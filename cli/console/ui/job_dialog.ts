@@ -12,9 +12,9 @@ import {
   selectAllJobs,
   toJobSelection,
 } from "./job_api.ts";
-import type { Job } from "./messages.ts";
+import type { Job, Queue } from "./messages.ts";
 import { usePartitions } from "./partitions.ts";
-import type { Tab } from "./queue_list.ts";
+import { formatPartitionSuffix, type Tab } from "./queue_list.ts";
 import { decodeBase64 } from "./rows.ts";
 import { getInputValue, html } from "./view.ts";
 import { errorMessage, pluralize } from "./format.ts";
@@ -32,7 +32,7 @@ export interface ActionResult {
 }
 
 interface Props extends JobRequest {
-  readonly queue: QueueName;
+  readonly queue: QueueName & Pick<Queue, "partitionCount">;
   readonly onClose: (result: ActionResult | undefined) => void;
 }
 
@@ -76,6 +76,10 @@ export function JobDialog(props: Props) {
     : selection === undefined
     ? `all ${state} jobs`
     : pluralize(selection.offsets.length, `${state} job`);
+  const place = formatPartitionSuffix({
+    ...locate(queue.log),
+    partitionCount: props.queue.partitionCount ?? 1,
+  });
   const label = action === "retry" ? "Retry" : "Discard";
   const handleSubmit = async (event: Event) => {
     event.preventDefault();
@@ -88,7 +92,7 @@ export function JobDialog(props: Props) {
         drop,
         value,
       });
-      result.current = summarizeResult(props, counts);
+      result.current = summarizeResult({ action, target, place }, counts);
       dialog.current?.close();
     } catch (error) {
       setFailure(errorMessage(error));
@@ -99,7 +103,7 @@ export function JobDialog(props: Props) {
     <dialog ref=${dialog} aria-labelledby="job-title"
       onClose=${() => onClose(result.current)}>
       <form onSubmit=${handleSubmit}>
-        <h2 id="job-title">${label} ${subject}</h2>
+        <h2 id="job-title">${label} ${subject}${place}</h2>
         <p>${describeEffect({ action, state, drop })}</p>
         ${otherQueues.length > 0 &&
           html`
@@ -177,16 +181,19 @@ function describeEffect({ action, state, drop }: {
 }
 
 function summarizeResult(
-  { action, target }: JobRequest,
+  { action, target, place }: JobRequest & {
+    /** The suffix that names the partition, if the topic has several. */
+    readonly place: string;
+  },
   { changed, skipped }: { changed: number; skipped: readonly string[] },
 ): ActionResult {
   const pastTense = action === "retry" ? "Retried" : "Discarded";
   if (typeof target !== "string") {
     return changed > 0
-      ? { kind: "good", text: `${pastTense} job ${target.offset}.` }
+      ? { kind: "good", text: `${pastTense} job ${target.offset}${place}.` }
       : {
         kind: "bad",
-        text: `Cannot ${action} job ${target.offset}: ${skipped[0]}.`,
+        text: `Cannot ${action} job ${target.offset}${place}: ${skipped[0]}.`,
       };
   }
   const skippedNote = skipped.length === 0
@@ -196,6 +203,6 @@ function summarizeResult(
     }).`;
   return {
     kind: skipped.length === 0 ? "good" : "bad",
-    text: `${pastTense} ${pluralize(changed, "job")}.${skippedNote}`,
+    text: `${pastTense} ${pluralize(changed, "job")}${place}.${skippedNote}`,
   };
 }

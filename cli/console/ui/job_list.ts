@@ -14,6 +14,7 @@ import { formatElapsed } from "../../../core/text/units.ts";
 import { useEffect, useState } from "preact/hooks";
 import { describePartition } from "../../../core/text/vocabulary.ts";
 import { call } from "./api.ts";
+import { getNowMs } from "./clock.ts";
 import { formatJobState, getJob, type QueueName } from "./job_api.ts";
 import type { JobRequest } from "./job_dialog.ts";
 import type { Job, LogInfo, WireRecord } from "./messages.ts";
@@ -103,7 +104,7 @@ function JobItem(
   const isFinished = state === "done" || state === "resolved";
   // A retry makes a job due, which these already are.
   const isDue = state === "ready" || state === "blocked" ||
-    (state === "retrying" && Number(job.dueMs) <= Date.now());
+    (state === "retrying" && Number(job.dueMs) <= getNowMs());
   const renderActionButton = (action: JobRequest["action"], label: string) =>
     html`
       <button aria-label="${label} job ${job.offset}"
@@ -120,7 +121,7 @@ function JobItem(
           <span class="quiet">${describeJob(
             job,
             locate,
-            Date.now(),
+            getNowMs(),
             log,
             partition,
           )}</span></p>

@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { describePartition } from "../../../core/text/vocabulary.ts";
 import { call } from "./api.ts";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
+import { renderRestoreNotices } from "./restore_notice.ts";
 import { formatRetention, type RetentionDefaults } from "./summary.ts";
 import { renderTopicLink, renderTopicTabs } from "./links.ts";
 import { Menu } from "./menu.ts";
@@ -23,7 +24,7 @@ import {
   getInputValue,
   html,
   isReadOnly,
-  renderFailure,
+  renderPollFailure,
   renderTitle,
 } from "./view.ts";
 import {
@@ -73,7 +74,8 @@ export function LogView({ name, defaults }: ViewProps) {
         ["Delete…", () => setDialogKind("delete")],
       ]} />
     </div>
-    ${renderFailure(failure)}
+    ${renderPollFailure({ data: log, failure })}
+    ${log !== undefined && renderRestoreNotices([log])}
     ${log !== undefined && renderPartitionNotice(log)}
     ${renderWithheldNotice(withheldCount)}
     ${name.endsWith(".dead") && html`<${DeadJobLinks} log=${name} />`}

@@ -15,7 +15,7 @@ import { ShortcutsDialog, useShortcuts } from "./shortcuts.ts";
 import { parseRoute, type Route } from "./links.ts";
 import { LogView } from "./log_view.ts";
 import { OverviewView } from "./overview_view.ts";
-import { isLeaderClockWrong } from "./problems.ts";
+import { isLeaderClockWrong, renderClockNotices } from "./problems.ts";
 import { useStuckQueues } from "./queue_list.ts";
 import { QueueView } from "./queue_view.ts";
 import { QueuesView } from "./queues_view.ts";
@@ -75,7 +75,10 @@ function App() {
       <button class="quiet-button help" aria-label="Keyboard shortcuts"
         onClick=${() => setHelpOpen(true)}>?</button>
     </header>
-    <main>${renderView(route, cluster, stuckQueues)}</main>
+    <main>
+      ${renderClockNotices(cluster)}
+      ${renderView(route, cluster, stuckQueues)}
+    </main>
     ${isHelpOpen &&
       html`<${ShortcutsDialog} onClose=${() => setHelpOpen(false)} />`}
   `;

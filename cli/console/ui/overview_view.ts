@@ -10,7 +10,12 @@ import { mergeQueues, useQueues } from "./queue_list.ts";
 import { QueueTable } from "./queues_view.ts";
 import { BusyTopics, LaggingReaders, TrafficCharts } from "./traffic.ts";
 import { OpenTransactions } from "./transaction_table.ts";
-import { html, renderClusterDenial } from "./view.ts";
+import {
+  html,
+  renderClusterDenial,
+  renderClusterFailure,
+  renderPollFailure,
+} from "./view.ts";
 
 const QUEUES_SHOWN_MAX = 6;
 const LISTED_KINDS = [
@@ -36,6 +41,7 @@ export function OverviewView({ cluster, stuckQueues }: Props) {
     <h2 class="visually-hidden">Overview</h2>
     ${cluster.isDenied ? renderClusterDenial(cluster.failure) : html`
       <${Problems} cluster=${cluster} queues=${queues} stuckQueues=${stuckQueues} />
+      ${renderClusterFailure(cluster)}
       <${NodeTable} nodes=${cluster.nodes} />
       <${TrafficCharts} cluster=${cluster} />
     `}
@@ -44,6 +50,7 @@ export function OverviewView({ cluster, stuckQueues }: Props) {
       <${BusyTopics} cluster=${cluster} missing=${missing} />
       <${LaggingReaders} missing=${missing} />
     </div>
+    ${rows.length > 0 && renderPollFailure(queues)}
     ${rows.length > 0 &&
       html`<${QueueTable} rows=${rows} initialRows=${QUEUES_SHOWN_MAX} />`}
     <${OpenTransactions} />

@@ -2,14 +2,18 @@
  * The list of current problems at the top of the Overview page. Causes precede their
  * symptoms: first the cluster and its nodes, then stuck queues, then jobs.
  */
+import type { ComponentChild } from "preact";
 import { capitalize } from "../../../core/text/vocabulary.ts";
 import { listCredentialNotices } from "../../shared/credential_expiry.ts";
 import { listKafkaNotices } from "../../shared/kafka_notices.ts";
 import { STUCK_QUEUE_REMEDY } from "../../shared/stuck_queues.ts";
 import {
+  describeLocalSkew,
+  describeWrongAges,
   findWrongClocks,
   getClusterTimeMs,
 } from "../../shared/wrong_clocks.ts";
+import { getSkewMs } from "./clock.ts";
 import type { Cluster } from "./cluster_state.ts";
 import type { Queue } from "./messages.ts";
 import type { PollState } from "./polling.ts";
@@ -40,8 +44,11 @@ export function Problems({ cluster, queues, stuckQueues }: Props) {
     ...report?.findings ?? [],
     ...stuckQueues.map(toStuckFinding),
   ];
-  // Without a leader, the failure to list the queues is only a symptom.
-  const queueFailure = cluster.leader === undefined ? "" : queues.failure;
+  // Without a leader, the failure to list the queues is only a symptom. If they were listed
+  // before, their table reports it.
+  const queueFailure = cluster.leader === undefined || queues.data?.length
+    ? ""
+    : queues.failure;
   return html`
     <section class="notices" aria-label="Problems">
       ${renderFailure(failure && `Cannot check the nodes. ${failure}`)}
@@ -57,9 +64,26 @@ export function Problems({ cluster, queues, stuckQueues }: Props) {
 }
 
 /** Reports whether the leader's clock is wrong, which determines the age of every job. */
-export function isLeaderClockWrong({ nodes, leader }: Cluster): boolean {
-  return [...findWrongClocks(nodes, Date.now()).keys()]
-    .some(({ status }) => status === leader);
+export function isLeaderClockWrong(cluster: Cluster): boolean {
+  return describeLeaderClock(cluster) !== undefined;
+}
+
+/** Renders the warnings about the clocks that affect the times and ages on every page. */
+export function renderClockNotices(cluster: Cluster): ComponentChild {
+  const skewMs = getSkewMs();
+  const localSkew = skewMs === 0 ? undefined : describeLocalSkew(skewMs);
+  return [describeLeaderClock(cluster), localSkew]
+    .filter((text) => text !== undefined)
+    .map((text) => html`<p class="notice warn">${capitalize(text)}.</p>`);
+}
+
+/** Returns the warning about ages if the leader's clock is wrong. */
+function describeLeaderClock({ nodes, leader }: Cluster): string | undefined {
+  for (const [node, problem] of findWrongClocks(nodes, Date.now())) {
+    if (node.status !== leader) continue;
+    return describeWrongAges({ leader: node.server.id, problem });
+  }
+  return undefined;
 }
 
 /** Merges the findings that have the same remedy, at the position of the first. */

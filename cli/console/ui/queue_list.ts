@@ -2,7 +2,9 @@
 import {
   describeQueue,
   formatQueueTitle,
+  type Partition,
 } from "../../../core/text/vocabulary.ts";
+import { toAge } from "../../../core/timing/age.ts";
 import {
   findStuckQueues,
   type QueueSample,
@@ -134,6 +136,13 @@ export function describeQueuePartition(queue: Queue): string {
   return partitionCount > 1 ? `partition ${partition} of ${whole}` : whole;
 }
 
+/** Returns a suffix such as " in partition 1", or "" if the topic has no other partition. */
+export function formatPartitionSuffix(
+  { partition, partitionCount = 1 }: Partition,
+): string {
+  return partitionCount > 1 ? ` in partition ${partition}` : "";
+}
+
 /** Returns a value that all partitions of a queue share. */
 export function identifyQueue({ topic, name }: Queue): string {
   return `${topic} ${name}`;
@@ -141,7 +150,7 @@ export function identifyQueue({ topic, name }: Queue): string {
 
 /** A row of the table of queues: a queue with all its partitions. */
 export interface QueueRow {
-  /** The totals. The other fields are those of the partition with the oldest job. */
+  /** The totals. The other fields are those of the partition with the oldest due job. */
   readonly queue: Queue;
   readonly partitions: readonly Queue[];
 }
@@ -153,7 +162,7 @@ export function mergeQueues(queues: readonly Queue[]): QueueRow[] {
     const sum = (getCount: (queue: Queue) => number) =>
       set.reduce((total, queue) => total + getCount(queue), 0);
     const queue = {
-      ...set.reduce((a, b) => Number(b.oldestMs) > Number(a.oldestMs) ? b : a),
+      ...findOldest(set),
       // A worker of a topic is counted in each partition.
       workers: Math.max(...set.map(({ workers }) => workers)),
       open: `${sum(({ open }) => Number(open))}`,
@@ -165,4 +174,25 @@ export function mergeQueues(queues: readonly Queue[]): QueueRow[] {
     };
     return { queue, partitions: set };
   });
+}
+
+/**
+ * Returns the partition with the oldest due job. An age that is unknown may be 0, like
+ * that of a partition without jobs, so the age alone does not decide.
+ */
+export function findOldest(partitions: readonly Queue[]): Queue {
+  const due = partitions.filter(mayHaveDueJob);
+  return (due.length > 0 ? due : partitions)
+    .reduce((a, b) => Number(b.oldestMs) > Number(a.oldestMs) ? b : a);
+}
+
+/** Reports whether a queue has an oldest job that is not known to be delayed. */
+export function mayHaveDueJob(queue: Queue): boolean {
+  const { oldestOffset, oldestMs, oldestAttempts, oldestWorker } = queue;
+  const age = toAge({ ageMs: oldestMs, ageMinMs: queue.oldestMinMs });
+  const hasNoAge = queue.delayed > 0 && age.ageMs === 0 &&
+    age.ageMinMs === undefined && !oldestWorker;
+  const isDelayed = oldestAttempts === 0 &&
+    (Number(queue.open) === queue.delayed || hasNoAge);
+  return oldestOffset !== undefined && !isDelayed;
 }

@@ -6,6 +6,7 @@ import type { Queue } from "./messages.ts";
 import {
   countDeadJobs,
   describeWholeQueue,
+  findOldest,
   formatQueueLink,
   formatTitle,
   identifyQueue,
@@ -23,7 +24,7 @@ const REMEDIES_MAX = 2;
 
 /** The text that follows "3 queues" for each kind of problem, causes before symptoms. */
 const PLURAL_TEXTS = {
-  stalled: "has stalled jobs",
+  stalled: "have stalled jobs",
   unwritten_jobs: "cannot store their dead jobs",
   at_limit: "are at their limit of delayed, failed and blocked jobs",
   old_job: "have overdue jobs",
@@ -120,7 +121,7 @@ export function findProblems(queue: Queue): Problem[] {
   return problems.filter((problem): problem is Problem => Boolean(problem));
 }
 
-/** A problem of a queue, and the first of its partitions that has the problem. */
+/** A problem of a queue, and one of its partitions that has the problem. */
 export interface QueueProblem extends Problem {
   readonly queue: Queue;
 }
@@ -146,18 +147,22 @@ export function groupProblems(
   }).filter((list) => list.length > 0);
 }
 
-/** Returns the first of the problems of one kind in a queue, with the counts of all. */
+/**
+ * Returns the problem of one kind in a queue, with the counts of all partitions. An age is
+ * that of the partition with the oldest job.
+ */
 function mergePartitions(problems: readonly QueueProblem[]): QueueProblem {
-  const first = problems[0]!;
+  const { kind } = problems[0]!;
+  const partitions = problems.map(({ queue }) => queue);
   const sum = (getCount: (queue: Queue) => number) =>
-    problems.reduce((total, { queue }) => total + getCount(queue), 0);
+    partitions.reduce((total, queue) => total + getCount(queue), 0);
   const queue = {
-    ...first.queue,
+    ...findOldest(partitions),
     deadLetters: `${sum(countDeadJobs)}`,
     deleted: `${sum(({ deleted }) => Number(deleted))}`,
     unwrittenLetters: sum(({ unwrittenLetters }) => unwrittenLetters),
   };
-  const problem = findProblems(queue).find(({ kind }) => kind === first.kind)!;
+  const problem = findProblems(queue).find((it) => it.kind === kind)!;
   return { ...problem, queue };
 }
 

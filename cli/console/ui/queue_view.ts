@@ -16,6 +16,7 @@ import {
   describeWholeQueue,
   formatJobCount,
   formatJobLink,
+  formatPartitionSuffix,
   formatQueueLink,
   formatTitle,
   identifyQueue,
@@ -31,13 +32,14 @@ import {
   getInputValue,
   html,
   isReadOnly,
-  renderFailure,
+  renderPollFailure,
   renderTitle,
 } from "./view.ts";
 import {
   errorMessage,
   formatCount,
   formatDuration,
+  formatRanges,
   pluralize,
 } from "./format.ts";
 
@@ -77,7 +79,9 @@ export function QueueView({ path }: { readonly path: string }) {
     <div class="head">
       <div>
         ${renderTitle("Queues", title)}
-        <p class="quiet subtitle">${queue ? renderSummary(queue) : " "}</p>
+        <p class="quiet subtitle">${queue
+          ? renderSummary(queue, partitions)
+          : " "}</p>
       </div>
       ${queue !== undefined && html`
         <${Menu} label="Actions for ${title}" items=${[
@@ -87,11 +91,11 @@ export function QueueView({ path }: { readonly path: string }) {
         ]} />
       `}
     </div>
-    ${renderFailure(failure)}
+    ${renderPollFailure({ data: queues, failure })}
     ${queues !== undefined && queue === undefined &&
       html`<p class="card empty">This queue does not exist, or you may not see it.</p>`}
     ${queue !== undefined && html`
-      ${queue.isPaused && renderPauseNotice()}
+      ${renderPauseNotice(partitions)}
       <${QueueNotices} queues=${partitions} isShown=${needsNotice} />
       <${ScheduleTable} key=${queue.topic} topic=${queue
         .topic} queue=${queue} />
@@ -158,18 +162,28 @@ function renderPartitionChoice(
   `;
 }
 
-function renderPauseNotice() {
+/** Renders a notice if the queue is paused in some or all of its partitions. */
+function renderPauseNotice(partitions: readonly Queue[]) {
+  const paused = partitions.filter(({ isPaused }) => isPaused)
+    .map(({ partition }) => partition);
+  if (paused.length === 0) return undefined;
+  const noun = paused.length === 1 ? "partition" : "partitions";
+  const text = paused.length === partitions.length
+    ? "This queue is paused. Running jobs finish, and no others start."
+    : `This queue is paused in ${noun} ${
+      formatRanges(paused)
+    }. Running jobs finish, and no others start there.`;
   return html`
     <div class="notice warn">
-      <p>This queue is paused. Running jobs finish, and no others start.</p>
+      <p>${text}</p>
     </div>
   `;
 }
 
-function renderSummary(queue: Queue) {
+function renderSummary(queue: Queue, partitions: readonly Queue[]) {
   const { topic, workers, attemptsMax, retryMs, byKey } = queue;
   const { rateMax, rateWindowMs, runningMax, resultTtlMs } = queue.limits ?? {};
-  const oldestJob = renderOldestDueJob(queue);
+  const oldestJob = renderOldestDueJob(partitions);
   const settings = [
     workers === 0 ? "no workers" : pluralize(workers, "worker"),
     `up to ${pluralize(attemptsMax, "attempt")}`,
@@ -292,7 +306,7 @@ function Jobs(
   const { jobs = [], nextPage = "" } = data ?? {};
   const isOnlyPage = page === "" && nextPage === "";
   return html`
-    ${renderFailure(failure)}
+    ${renderPollFailure({ data, failure })}
     ${jobs.length > 0
       ? html`
         <${JobList} queue=${queue} jobs=${jobs} isExpanded=${tab === undefined}
@@ -301,7 +315,9 @@ function Jobs(
       : data !== undefined &&
         html`<p class="card empty quiet">No ${
           tab === "done" ? "recent results" : `${tab} jobs`
-        }${isOnlyPage ? "" : " on this page"}.</p>`}
+        }${formatPartitionSuffix(queue)}${
+          isOnlyPage ? "" : " on this page"
+        }.</p>`}
     ${!isOnlyPage && html`
       <p class="actions">
         <button disabled=${page === ""} onClick=${() =>

@@ -20,10 +20,13 @@ import {
 import type { Queue } from "./messages.ts";
 import {
   countJobs,
+  findOldest,
   formatJobCount,
+  formatPartitionSuffix,
   formatQueueLink,
   formatTitle,
   identifyQueue,
+  mayHaveDueJob,
   mergeQueues,
   type QueueRow,
   type Tab,
@@ -113,8 +116,8 @@ const COLUMNS: readonly Column<QueueRow>[] = [
   [
     "Oldest due job",
     "wide name",
-    ({ queue }) =>
-      renderOldestDueJob(queue) ?? html`<span class="quiet">none</span>`,
+    ({ partitions }) =>
+      renderOldestDueJob(partitions) ?? html`<span class="quiet">none</span>`,
   ],
 ];
 
@@ -160,15 +163,12 @@ function renderCountLink(row: QueueRow, tab: Tab, className = "") {
   return html`<a class=${className} href=${link}>${count}</a>`;
 }
 
-/** Describes the oldest job that is due, if there is one. */
-export function renderOldestDueJob(queue: Queue) {
+/** Describes the oldest job that is due in any partition, if there is one. */
+export function renderOldestDueJob(partitions: readonly Queue[]) {
+  const queue = findOldest(partitions);
+  if (!mayHaveDueJob(queue)) return undefined;
   const { oldestOffset, oldestMs, oldestAttempts, oldestWorker } = queue;
   const age = toAge({ ageMs: oldestMs, ageMinMs: queue.oldestMinMs });
-  const hasNoAge = queue.delayed > 0 && age.ageMs === 0 &&
-    age.ageMinMs === undefined && !oldestWorker;
-  const isDelayed = oldestAttempts === 0 &&
-    (Number(queue.open) === queue.delayed || hasNoAge);
-  if (oldestOffset === undefined || isDelayed) return undefined;
   if (queue.mayOldestBeDelayed) return html`<span class="quiet">unknown</span>`;
   const ageText = formatBoundedAge(age, formatDuration);
   const details = [
@@ -177,5 +177,6 @@ export function renderOldestDueJob(queue: Queue) {
     oldestWorker !== "" && `at ${oldestWorker}`,
   ].filter(Boolean).join(", ");
   const link = formatQueueLink(queue, Number(oldestOffset));
-  return html`<a href=${link}>#${oldestOffset}</a>, ${details}`;
+  const place = formatPartitionSuffix(queue);
+  return html`<a href=${link}>#${oldestOffset}</a>${place}, ${details}`;
 }

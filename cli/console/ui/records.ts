@@ -4,6 +4,7 @@
  */
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { HOUR_MS } from "../../../core/timing/time.ts";
+import { getNowMs } from "./clock.ts";
 import { ExportDialog } from "./export_dialog.ts";
 import {
   type Query,
@@ -42,7 +43,7 @@ export function Records(source: RecordSource) {
   const [form, setForm] = useState<Form>(() => ({
     from: "newest",
     offset: "0",
-    time: formatTimeForInput(Date.now() - HOUR_MS),
+    time: formatTimeForInput(getNowMs() - HOUR_MS),
     search: "",
     code: "",
   }));

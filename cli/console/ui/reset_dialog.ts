@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { capitalize } from "../../../core/text/vocabulary.ts";
 import { HOUR_MS } from "../../../core/timing/time.ts";
 import { ChangeDialog } from "./change_dialog.ts";
+import { getNowMs } from "./clock.ts";
 import type { Cursor, Group, GroupReset } from "./messages.ts";
 import { getInputValue, html } from "./view.ts";
 import { formatTimeForInput, pluralize } from "./format.ts";
@@ -111,7 +112,7 @@ function usePositionForm(initialOffset: string): PositionForm {
   const [start, setStart] = useState("START_LATEST");
   const [offset, setOffset] = useState(initialOffset);
   const [time, setTime] = useState(() =>
-    formatTimeForInput(Date.now() - HOUR_MS)
+    formatTimeForInput(getNowMs() - HOUR_MS)
   );
   const [distance, setDistance] = useState("1");
   const argument = start === "START_OFFSET"

@@ -14,7 +14,7 @@ import {
   useQueues,
 } from "./queue_list.ts";
 import { QueueTable } from "./queues_view.ts";
-import { html, renderFailure, renderProperties } from "./view.ts";
+import { html, renderPollFailure, renderProperties } from "./view.ts";
 
 const POLL_INTERVAL_MS = 3_000;
 const DEAD_JOBS_SHOWN_MAX = 5;
@@ -33,7 +33,7 @@ export function ShareGroupQueues({ group }: Props) {
   );
   const queuesWithDeadJobs = queues.filter((it) => countDeadJobs(it) > 0);
   return html`
-    ${renderFailure(failure)}
+    ${renderPollFailure({ data, failure })}
     ${queues.length > 0 && html`<${QueueTable} rows=${mergeQueues(queues)} />`}
     ${result && html`<p class=${result.kind} role="status">${result.text}</p>`}
     ${queuesWithDeadJobs.length > 0 &&
@@ -64,11 +64,12 @@ function DeadJobs({ queues, onResult }: DeadJobsProps) {
   const [request, setRequest] = useState<JobRequest>();
   const [queue] = queues;
   const count = queues.reduce((sum, queue) => sum + countDeadJobs(queue), 0);
-  const { data: jobs = [], failure } = usePolling(
+  const { data, failure } = usePolling(
     () => listFirstDeadJobs(queues),
     POLL_INTERVAL_MS,
     [count, queue.log],
   );
+  const jobs = data ?? [];
   const handleClose = (result: ActionResult | undefined) => {
     setRequest(undefined);
     if (result !== undefined) onResult(result);
@@ -77,7 +78,7 @@ function DeadJobs({ queues, onResult }: DeadJobsProps) {
   const link = html`<a href=${formatQueueLink(queue, "dead")}>${total}</a>`;
   return html`
     <h3>Dead jobs</h3>
-    ${renderFailure(failure)}
+    ${renderPollFailure({ data, failure })}
     ${jobs.length > 0 && html`
       <${JobList} queue=${queue} jobs=${jobs} onRequest=${setRequest} />
       ${count > jobs.length &&

@@ -15,6 +15,7 @@ import type { LogInfo, Partition, Topic } from "./messages.ts";
 import { usePolling } from "./polling.ts";
 import { ProduceDialog } from "./produce_dialog.ts";
 import { Records } from "./records.ts";
+import { renderRestoreNotices } from "./restore_notice.ts";
 import { ScheduleTable } from "./schedule_table.ts";
 import { formatRetention, type RetentionDefaults } from "./summary.ts";
 import { type Column, renderTable } from "./table.ts";
@@ -82,6 +83,7 @@ export function TopicView({ name, tab = "records", defaults }: Props) {
       `}
     </div>
     ${renderPollStatus({ data: state, failure })}
+    ${state && renderRestoreNotices([state.log])}
     ${renderWithheldNotice(Number(state?.topic.withheldCount ?? 0))}
     ${state && renderTopicTabs(state.topic, tab)}
     ${state && renderTab(state, { tab, defaults, open })}

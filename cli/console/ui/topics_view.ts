@@ -7,6 +7,7 @@ import {
 } from "./filtered_listing.ts";
 import type { LogOrder } from "./log_rates.ts";
 import { LogTable, useLogs } from "./log_table.ts";
+import { renderRestoreNotices } from "./restore_notice.ts";
 import type { RetentionDefaults } from "./summary.ts";
 import { getInputValue, html, isReadOnly, renderPollStatus } from "./view.ts";
 import { formatCount } from "./format.ts";
@@ -48,6 +49,7 @@ export function TopicsView({ defaults }: Props) {
     </div>
     ${renderPollStatus({ data: snapshot, failure })}
     ${renderFilterNotice(missing)}
+    ${renderRestoreNotices(snapshot?.logs ?? [])}
     ${snapshot?.isPrefixSearch &&
       html`<p class="notice info">Nodes before 0.7.0 match only the start of a name.</p>`}
     ${snapshot?.logs.length === 0

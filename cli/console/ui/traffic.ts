@@ -70,6 +70,9 @@ export function BusyTopics({ cluster, missing }: Props) {
   const query = { search: "", limit: TOPIC_FETCH_LIMIT, order };
   const { data: snapshot, failure } = useLogs(query);
   if (snapshot === undefined) return renderPlaceholder(failure || "Loading…");
+  if (failure !== "") {
+    return renderPlaceholder(`The topics are unknown. ${failure}`);
+  }
   const { logs, hasMore } = snapshot;
   if (logs.length === 0) {
     return renderPlaceholder(describeEmptyListing("topics", missing));

@@ -10,7 +10,12 @@ import type { Transaction } from "./messages.ts";
 import { usePartitions } from "./partitions.ts";
 import { usePolling } from "./polling.ts";
 import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
-import { html, isReadOnly, renderRecordCount } from "./view.ts";
+import {
+  html,
+  isReadOnly,
+  renderPollFailure,
+  renderRecordCount,
+} from "./view.ts";
 
 /** The poll interval. Younger transactions are omitted, so that rows do not flicker. */
 const POLL_INTERVAL_MS = 2_000;
@@ -40,9 +45,8 @@ const COLUMNS: readonly Column<Transaction>[] = [
 /** Polls the oldest open transactions, and renders them unless there are none. */
 export function OpenTransactions() {
   const [selected, setSelected] = useState<Transaction>();
-  const { data: items = [] } = usePolling(fetchOldest, POLL_INTERVAL_MS, [
-    selected,
-  ]);
+  const state = usePolling(fetchOldest, POLL_INTERVAL_MS, [selected]);
+  const items = state.data ?? [];
   const renderButton = (item: Transaction) => {
     const select = () => setSelected(item);
     return html`<button aria-label="Abort ${item.id}" onClick=${select}>Abort…</button>`;
@@ -62,7 +66,8 @@ export function OpenTransactions() {
   });
   const dialog = selected &&
     renderDialog(selected, () => setSelected(undefined));
-  return html`${table}${dialog}`;
+  const notice = items.length > 0 && renderPollFailure(state);
+  return html`${notice}${table}${dialog}`;
 }
 
 /** Renders the first partitions that a transaction has written to. */

@@ -70,14 +70,18 @@ export function renderFailure(message: string): ComponentChild {
 }
 
 /** Renders the failure of a poll, or a placeholder until its first response. */
-export function renderPollStatus(
+export function renderPollStatus(state: PollState<unknown>): ComponentChild {
+  return state.data === undefined && state.failure === ""
+    ? html`<p class="quiet" role="status">Loading…</p>`
+    : renderPollFailure(state);
+}
+
+/** Renders the failure of a poll, and says if the page still shows an earlier response. */
+export function renderPollFailure(
   { data, failure }: PollState<unknown>,
 ): ComponentChild {
-  if (data !== undefined && failure !== "") {
-    return renderFailure(`The values below are out of date. ${failure}`);
-  }
-  return data === undefined && failure === ""
-    ? html`<p class="quiet" role="status">Loading…</p>`
+  return data !== undefined && failure !== ""
+    ? renderFailure(`The values below are out of date. ${failure}`)
     : renderFailure(failure);
 }
 
@@ -112,4 +116,15 @@ export function renderClusterDenial(failure: string): ComponentChild {
       <p class="quiet">${failure}</p>
     </div>
   `;
+}
+
+/** Renders a notice if the page shows a status of the nodes that it has failed to refresh. */
+export function renderClusterFailure(
+  { snapshot, failure }: {
+    readonly snapshot: unknown;
+    readonly failure: string;
+  },
+): ComponentChild {
+  return snapshot !== undefined &&
+    renderPollFailure({ data: snapshot, failure });
 }

@@ -83,3 +83,22 @@ Deno.test("groupProblems() lists causes first, and adds up the partitions of a q
     ]],
   );
 });
+
+Deno.test("mergeQueues() prefers a job of unknown age to a partition without jobs", () => {
+  const queue = { name: "workers", topic: "mail", oldestMs: "0", delayed: 0 };
+  const [row] = mergeQueues([
+    { ...queue, partition: 0, open: "0" },
+    { ...queue, partition: 1, open: "1", oldestOffset: "7", oldestMinMs: "0" },
+  ]);
+  assert.equal(row.queue.oldestOffset, "7");
+});
+
+Deno.test("groupProblems() reports the age of the oldest job in any partition", () => {
+  const queue = { name: "workers", topic: "mail", open: "1", delayed: 0 };
+  const [[problem]] = groupProblems([
+    { ...queue, partition: 0, oldestOffset: "1", oldestMs: "1200000" },
+    { ...queue, partition: 1, oldestOffset: "7", oldestMs: "18000000" },
+  ], () => true);
+  assert.match(problem.text, /open for at least 5 h/);
+  assert.equal(problem.target, 7);
+});

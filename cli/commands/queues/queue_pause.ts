@@ -8,7 +8,7 @@ import { printEscaped, printJson } from "../../terminal/output.ts";
 import {
   defineJobCommand,
   readSelection,
-  resolveQueues,
+  selectQueues,
 } from "./queue_selection.ts";
 import {
   describeNamedQueue,
@@ -44,7 +44,7 @@ function definePauseCommand(action: Action, summary: string): AnyCommand {
     const selection = readSelection(cmd);
     const options = readClientOptions(cmd);
     await withClient(options, async (client) => {
-      const info = (await resolveQueues(client, selection))[0]!;
+      const info = (await selectQueues(client, selection))[0]!;
       const { log, queue } = info;
       const isWholeTopic = selection.kind === "topic" &&
         selection.partition === undefined;

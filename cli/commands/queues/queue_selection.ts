@@ -19,8 +19,11 @@ import {
   qualifyIfFiltered,
   toReaderPermissions,
 } from "../../shared/filtered_listing.ts";
+import { printNotice } from "../../terminal/output.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 import {
+  describeTopicQueue,
+  getPlace,
   type NamedQueue,
   nameQueues,
   toQueueArgument,
@@ -135,6 +138,35 @@ export async function resolveQueues(
   const permissions = toReaderPermissions(["queue"], name);
   const qualifier = await qualifyIfFiltered(client, permissions);
   throw new ProglogError("not_found", `${subject} has no queue${qualifier}`);
+}
+
+/**
+ * Prints a note for each queue that some partitions of its topic lack, because its counts
+ * omit their records. `queues` must be those of a whole topic.
+ */
+export function warnOfMissingPartitions(queues: readonly NamedQueue[]): void {
+  for (const [name, found] of Map.groupBy(queues, ({ queue }) => queue)) {
+    const { topic, partitionCount = 1 } = getPlace(found[0]!);
+    if (found.length >= partitionCount) continue;
+    printNotice(
+      `${
+        describeTopicQueue(topic, name)
+      } exists in only ${found.length} of ${partitionCount} partitions, so it omits the records of the others`,
+    );
+  }
+}
+
+/** Like `resolveQueues`, but also warns if the queue covers only a part of a selected topic. */
+export async function selectQueues(
+  client: ProglogClient,
+  selection: QueueSelection,
+): Promise<NamedQueue[]> {
+  const { kind, partition } = selection;
+  const queues = await resolveQueues(client, selection);
+  if (kind === "topic" && partition === undefined) {
+    warnOfMissingPartitions(queues);
+  }
+  return queues;
 }
 
 /** Returns the queues of a log, or of all logs if it is undefined. */

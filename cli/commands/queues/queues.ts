@@ -58,6 +58,8 @@ import {
   listTopicQueues,
   readSelection,
   resolveQueues,
+  selectQueues,
+  warnOfMissingPartitions,
 } from "./queue_selection.ts";
 import { formatQueueTable, queueToJson } from "../../shared/queue_table.ts";
 import { scheduleCommand } from "./queue_schedules.ts";
@@ -117,6 +119,7 @@ function listCommand(): AnyCommand {
         const listed = topic === undefined
           ? await listLogQueues(client, log)
           : await listTopicQueues(client, { name: topic });
+        if (topic !== undefined) warnOfMissingPartitions(listed);
         await warnOfIncompleteRestores(client, { name: topic ?? log });
         return listed;
       });
@@ -346,7 +349,7 @@ async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
   const options = readClientOptions(command);
   const skewMs = options.json ? 0 : await readClusterSkewMs(options);
   await withClient(options, async (client) => {
-    for (const info of await resolveQueues(client, selection)) {
+    for (const info of await selectQueues(client, selection)) {
       const place = getPlace(info);
       const hasHeading = selection.kind === "topic" && isOneOfSeveral(place);
       if (hasHeading && !options.json) {

@@ -26,3 +26,20 @@ Deno.test("queues names partition 0 if its topic has other partitions", async ()
   await run("queues set mail");
   assert.equal(await run("queues jobs mail"), "no open jobs\n");
 });
+
+Deno.test("queues --topic says if some partitions lack the queue", async () => {
+  await using cluster = await TestCluster.start();
+  const readNotices = async (line: string): Promise<string> =>
+    (await cluster.run(line.split(" "))).err;
+  await readNotices("topics create pay --partitions 3");
+  await cluster.client.queues.put({ log: "pay", queue: "workers" });
+  for (const subcommand of ["list", "jobs", "pause"]) {
+    assert.match(
+      await readNotices(`queues ${subcommand} --topic pay`),
+      /queue pay exists in only 1 of 3 partitions/,
+    );
+  }
+  assert.equal(await readNotices("queues jobs --topic pay -p 0"), "");
+  assert.doesNotMatch(await readNotices("queues set pay"), /exists in only/);
+  assert.equal(await readNotices("queues jobs --topic pay"), "");
+});

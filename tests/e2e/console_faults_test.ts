@@ -12,9 +12,11 @@ import { DAY_MS } from "../../core/timing/time.ts";
 import { chromium } from "../interop/programs.ts";
 import { testWith } from "../support/requirements.ts";
 import { type ConsoleSession, withConsole } from "./support/console_page.ts";
+import { connect } from "./support/console_sample.ts";
 
 const STEPS: readonly [string, (session: ConsoleSession) => Promise<void>][] = [
   ["names the partition that a statement covers", checkPartitions],
+  ["says that some partitions lack a queue", checkMissingPartitions],
   ["says that a restore is incomplete", checkIncompleteRestore],
   ["marks the values of a failed poll as out of date", checkFailedPolls],
   ["does not deny incidents that it cannot know", checkEmptyHistory],
@@ -62,6 +64,15 @@ async function checkPartitions({ page, cluster }: ConsoleSession) {
   await page.getByRole("dialog").getByRole("button", { name: "Discard" })
     .click();
   await page.getByText("Discarded job 0 in partition 1.").waitFor();
+}
+
+async function checkMissingPartitions({ page, cluster }: ConsoleSession) {
+  await using client = connect(cluster);
+  await client.topics.create("texts", { partitionCount: 3 });
+  await client.queues.put({ log: "texts", queue: "workers" });
+  await open(page, "queues/texts:workers");
+  await page.getByText("Queue texts exists in only 1 of 3 partitions")
+    .waitFor();
 }
 
 async function checkIncompleteRestore({ page }: ConsoleSession) {

@@ -19,10 +19,10 @@ import {
   qualifyIfFiltered,
   toReaderPermissions,
 } from "../../shared/filtered_listing.ts";
+import { describeMissingPartitions } from "../../shared/missing_partitions.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 import {
-  describeTopicQueue,
   getPlace,
   type NamedQueue,
   nameQueues,
@@ -145,14 +145,11 @@ export async function resolveQueues(
  * omit their records. `queues` must be those of a whole topic.
  */
 export function warnOfMissingPartitions(queues: readonly NamedQueue[]): void {
-  for (const [name, found] of Map.groupBy(queues, ({ queue }) => queue)) {
+  for (const [queue, found] of Map.groupBy(queues, (it) => it.queue)) {
     const { topic, partitionCount = 1 } = getPlace(found[0]!);
-    if (found.length >= partitionCount) continue;
-    printNotice(
-      `${
-        describeTopicQueue(topic, name)
-      } exists in only ${found.length} of ${partitionCount} partitions, so it omits the records of the others`,
-    );
+    const extent = { topic, queue, queueCount: found.length, partitionCount };
+    const notice = describeMissingPartitions(extent);
+    if (notice !== undefined) printNotice(notice);
   }
 }
 

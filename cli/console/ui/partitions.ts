@@ -84,7 +84,8 @@ export function toPartition(
   return { topic, partition, partitionCount };
 }
 
-async function fetchPartitionCount(name: string): Promise<number> {
+/** Fetches the partition count of a topic, or 0 if it is missing or not visible. */
+export async function fetchPartitionCount(name: string): Promise<number> {
   try {
     const log = await call<LogInfo>("proglog.v1.Logs/Describe", { name });
     return log.partitionCount ?? 1;

@@ -1,6 +1,8 @@
 /** The page of one work queue: its jobs by state, or a single job. */
+import type { ComponentChild } from "preact";
 import { useState } from "preact/hooks";
 import { capitalize } from "../../../core/text/vocabulary.ts";
+import { describeMissingPartitions } from "../../shared/missing_partitions.ts";
 import { call } from "./api.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import { findJob, getJob, isTab, type JobPage, listJobs } from "./job_api.ts";
@@ -9,6 +11,7 @@ import { JobList } from "./job_list.ts";
 import { renderTopicLink } from "./links.ts";
 import { Menu } from "./menu.ts";
 import type { Queue } from "./messages.ts";
+import { fetchPartitionCount } from "./partitions.ts";
 import { usePolling } from "./polling.ts";
 import {
   countDeadJobs,
@@ -44,6 +47,8 @@ import {
 } from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
+/** The interval is long because agents audit each denied call. */
+const PARTITION_POLL_INTERVAL_MS = 30_000;
 
 /**
  * Renders the page of a queue. `path` is "LOG:QUEUE", optionally followed by
@@ -96,6 +101,8 @@ export function QueueView({ path }: { readonly path: string }) {
       html`<p class="card empty">This queue does not exist, or you may not see it.</p>`}
     ${queue !== undefined && html`
       ${renderPauseNotice(partitions)}
+      <${MissingPartitions} key=${identifyQueue(queue)} queue=${queue}
+        queueCount=${partitions.length} />
       <${QueueNotices} queues=${partitions} isShown=${needsNotice} />
       <${ScheduleTable} key=${queue.topic} topic=${queue
         .topic} queue=${queue} />
@@ -160,6 +167,23 @@ function renderPartitionChoice(
       <span class="quiet">All ${partitions.length} partitions: ${total}</span>
     </p>
   `;
+}
+
+/** Renders a notice if some partitions of the topic lack the queue. */
+function MissingPartitions(
+  { queue: { topic, name }, queueCount }: {
+    readonly queue: Queue;
+    readonly queueCount: number;
+  },
+): ComponentChild {
+  const { data: partitionCount = 0 } = usePolling(
+    () => fetchPartitionCount(topic),
+    PARTITION_POLL_INTERVAL_MS,
+    [queueCount],
+  );
+  const extent = { topic, queue: name, queueCount, partitionCount };
+  const text = describeMissingPartitions(extent);
+  return text && html`<p class="notice warn">${capitalize(text)}.</p>`;
 }
 
 /** Renders a notice if the queue is paused in some or all of its partitions. */

@@ -56,6 +56,7 @@ Deno.test("formatGroupTable() shows the recent activity of a queue whose workers
 
 Deno.test("groups does not present the restore of a position as the activity of its reader", () =>
   withSecureCluster(async ({ expect }) => {
+    await expect("topics create orders", /created/);
     await expect("produce -t orders a b", /1/);
     await expect("consume -t orders --cursor billing -n 1", /a/);
     await expect("backup $D/b.backup", /./);

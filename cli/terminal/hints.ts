@@ -21,7 +21,7 @@ const MISSING_CONFIG_HINT =
 const MISSING_ACL_HINT =
   "With your own CA, run `proglog certs init` with an empty CONFIG_DIR, and copy its model.conf and policy.csv. All nodes also need the same gossip.key";
 const RESEND_HINT =
-  "Before resending, check with `proglog consume --topic TOPIC --offset -10` whether the records were appended. `proglog doctor` names what blocks a topic";
+  "Before resending, check with `proglog consume --topic TOPIC --offset -10` whether the records were appended. With job IDs or an idempotency key, just repeat the command. `proglog doctor` names what blocks a topic";
 const TRIM_RANGE_HINT =
   "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog topics describe`";
 /** The command that drops the JSON records without a key. */

@@ -39,7 +39,10 @@ async function failureMessage(outcome: Outcome): Promise<string> {
 }
 
 Deno.test("ProduceJob.finish() does not suggest a retry if an earlier attempt may have appended the record", async () => {
-  assert.match(await failureMessage("unknown"), /Before resending, check/);
+  assert.match(
+    await failureMessage("unknown"),
+    /Before resending, check.*With job IDs/,
+  );
   assert.match(await failureMessage("not_done"), /Try again/);
 });
 

@@ -88,6 +88,9 @@ export function usageCommand(): AnyCommand {
         memory,
       });
     }
+    if (tables.some(hasTransactionProducers)) {
+      printNotice("a user's producers include its transaction_producers");
+    }
     const headings = ["TABLE / USER", "USED", "LIMIT", "FULL"];
     const lines = formatTable([headings, ...tables.flatMap(toRows)]);
     printLines(
@@ -101,6 +104,12 @@ export function usageCommand(): AnyCommand {
       ) => ({ text })),
     );
   });
+}
+
+/** Reports whether the users hold more producers than their table has. */
+function hasTransactionProducers({ name, used, holders }: NodeTable): boolean {
+  return name === "producers" &&
+    holders.reduce((sum, holder) => sum + holder.used, 0) > used;
 }
 
 /** Lists the quotas. Unlike the rest of the usage, they need "describe-configs". */

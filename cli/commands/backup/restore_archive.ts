@@ -2,8 +2,7 @@
  * `proglog backup restore URL --data-dir DIR`: builds the data directory of a new
  * single-node cluster from an archive. It contacts no agent.
  */
-import { join, resolve } from "node:path";
-import process from "node:process";
+import { resolve } from "node:path";
 import {
   type ArchiveReader,
   describeRanges,
@@ -26,20 +25,21 @@ import {
 import { NO_PAUSE } from "../../../core/pack/run.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
-import { createDisk } from "../../../net/os/disk.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { createRandom } from "../../../net/os/random.ts";
 import { compress, decompress } from "../../../net/os/zstd.ts";
 import {
   type ArchiveAddressInput,
   parseArchiveAddress,
-  parseArchiveUrl,
 } from "../../../net/store/address.ts";
-import { openObjectStore } from "../../../net/store/open.ts";
 import type { StoreSettings } from "../../../net/store/types.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
-import { findOwnerWarning } from "./file_owners.ts";
+import {
+  createOfflineDisk,
+  openOfflineStore,
+  warnOfOwner,
+} from "../../shared/file_owners.ts";
 import {
   createReport,
   formatRetention,
@@ -80,8 +80,8 @@ export async function restoreArchive(
   const source = parseArchiveAddress(args);
   const address = args.destination && parseArchiveAddress(args.destination);
   const storeOptions = { ...args.settings, getEnv };
-  const store = openObjectStore(source, storeOptions);
-  const destination = address && openObjectStore(address, storeOptions);
+  const store = openOfflineStore(source, storeOptions);
+  const destination = address && openOfflineStore(address, storeOptions);
   try {
     const clusterId = await chooseCluster(store, { ...args, url: source.url });
     const common = {
@@ -102,7 +102,7 @@ export async function restoreArchive(
       directory: resolve(directory),
     };
     const env = {
-      disk: createDisk(),
+      disk: createOfflineDisk(),
       clock: createClock(),
       scheduler: createScheduler(),
       random: createRandom(),
@@ -122,20 +122,6 @@ export async function restoreArchive(
     store.close();
     destination?.close();
   }
-}
-
-/** Warns if the agent may be unable to use the files that this process has written as root. */
-function warnOfOwner(
-  directory: string,
-  folders: readonly { readonly url: string; readonly prefix: string }[],
-): void {
-  if (process.getuid?.() !== 0) return;
-  const prefixes = folders.flatMap(({ url, prefix }) => {
-    const location = parseArchiveUrl(url);
-    return location.kind === "directory" ? [join(location.path, prefix)] : [];
-  });
-  const warning = findOwnerWarning({ directory, prefixes });
-  if (warning !== undefined) printNotice(warning);
 }
 
 /** Returns the state that `--to` or `--to-entry` selects. */

@@ -25,6 +25,7 @@ import {
 } from "../../../core/log/recovery/repair_files.ts";
 import { verifyLogFiles } from "../../../core/log/recovery/verify.ts";
 import { createDisk } from "../../../net/os/disk.ts";
+import { createOfflineDisk } from "../../shared/file_owners.ts";
 import { formatTable } from "../../text/table.ts";
 import { createRandom } from "../../../net/os/random.ts";
 import { markTransactions } from "../../../core/node/dump_transactions.ts";
@@ -170,7 +171,7 @@ async function repairLog(
 ): Promise<boolean> {
   const rows: string[][] = [];
   let isIntact = true;
-  for await (const finding of repairLogFiles(createDisk(), options)) {
+  for await (const finding of repairLogFiles(createOfflineDisk(), options)) {
     const { range, outcome, reason } = finding;
     if (outcome === "lost") isIntact = false;
     const { firstIndex, lastIndex } = range;
@@ -282,7 +283,7 @@ async function upgradeDirectory(
   let progress: Progress | undefined;
   try {
     const result = await upgradeData({
-      disk: createDisk(),
+      disk: createOfflineDisk(),
       random: createRandom(),
       from,
       to,

@@ -9,7 +9,6 @@ import { addOptions, type AnyCommand } from "../../options/commander.ts";
 import type { Configuration } from "../../../core/raft/configuration.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
-import { createDisk } from "../../../net/os/disk.ts";
 import { createRandom } from "../../../net/os/random.ts";
 import {
   forceNewCluster,
@@ -23,7 +22,6 @@ import {
 } from "../../../core/node/inspect.ts";
 import { holdSurvivorPacks } from "../../../core/node/restored_packs.ts";
 import { getEnv } from "../../../net/os/process.ts";
-import { openObjectStore } from "../../../net/store/open.ts";
 import type { StoreSettings } from "../../../net/store/types.ts";
 import {
   readStoreSettings,
@@ -36,6 +34,11 @@ import {
   formatRestoredAccess,
   reportAccess,
 } from "../../shared/access_report.ts";
+import {
+  createOfflineDisk,
+  openOfflineStore,
+  warnOfOwner,
+} from "../../shared/file_owners.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { canRequestFence } from "../../../core/cluster/transactions/fence_label.ts";
 import { describeLevelRaise } from "../../../core/cluster/features/level_raise.ts";
@@ -79,7 +82,7 @@ async function recover(
     readonly settings: StoreSettings;
   },
 ): Promise<void> {
-  const disk = createDisk();
+  const disk = createOfflineDisk();
   const survivors = directories.map((directory) =>
     inspectNode(disk, directory)
   );
@@ -128,13 +131,18 @@ async function holdArchivedPacks(
 ): Promise<string | undefined> {
   const { storage } = survivor.sections;
   if (storage.archive === undefined) return undefined;
-  const store = openObjectStore(storage.archive, { ...settings, getEnv });
+  const store = openOfflineStore(storage.archive, { ...settings, getEnv });
   try {
-    const env = { disk: createDisk(), clock: createClock() };
+    const env = { disk: createOfflineDisk(), clock: createClock() };
     const { length } = await holdSurvivorPacks(env, survivor, {
       store,
       holder,
     });
+    // Only an archive that has just responded is safe to inspect.
+    warnOfOwner(survivor.directory, [{
+      url: storage.archive.url,
+      prefix: holder,
+    }]);
     if (length === 0) return undefined;
     return `the archive lacks ${length} of this node's packs; run \`proglog backup verify\` after the start, or restore from the archive instead`;
   } catch (error) {

@@ -1,6 +1,6 @@
-/** Tests the warning about files that a restore as root leaves unusable by the agent. */
+/** Tests the warning about files that a command as root leaves unusable by the agent. */
 import assert from "node:assert/strict";
-import { findOwnerWarning } from "../../../../cli/commands/backup/file_owners.ts";
+import { findOwnerWarning } from "../../../cli/shared/file_owners.ts";
 
 const ROOT = { uid: 0, gid: 0 };
 const SERVICE = { uid: 990, gid: 991 };
@@ -15,12 +15,17 @@ const CASES: [string, object, RegExp | undefined][] = [
   [
     "omits a missing prefix, and finds the user by the old one",
     { "/lib": ROOT, "/lib/data": ROOT, "/a/old": SERVICE },
-    /`chown -R 990:991 \/lib\/data \/a\/old`/,
+    /`chown -R 990:991 \/lib\/data`/,
   ],
   [
-    "warns if the directory already belonged to the service",
+    "names only the prefix if the service owns the directory",
     { "/lib": ROOT, "/lib/data": SERVICE, "/a/new": ROOT },
-    /`chown -R 990:991 \/lib\/data \/a\/new`/,
+    /`chown -R 990:991 \/a\/new`/,
+  ],
+  [
+    "is silent if the service owns everything",
+    { "/lib": ROOT, "/lib/data": SERVICE, "/a/new": SERVICE },
+    undefined,
   ],
   [
     "is silent if root owns everything",

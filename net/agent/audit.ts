@@ -149,22 +149,21 @@ export class Audit implements AuditLog {
     this.#failureThrottle.add(toAuditLine(change, outcome));
   }
 
-  /** Records a failed call if its caller was denied. */
-  rejected(call: Call, error: ProglogError): void {
+  /** Records a failed call if its caller was denied, with the reason that the caller gets. */
+  rejected(call: Call, error: ProglogError, reason: string): void {
     if (!isAccessError(error)) return;
-    const { message } = error;
     const { address } = call.peer;
     this.#denialLogger.log({
       level: "warn",
       message: LOG_MESSAGES.denied,
       source: address,
-      fields: { address, reason: message },
+      fields: { address, reason },
     });
     this.#denialThrottle.add({
       method: call.path,
       subject: call.peer.subject ?? "nobody",
       address,
-      reason: message,
+      reason,
     });
   }
 

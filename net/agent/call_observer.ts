@@ -26,9 +26,9 @@ export function createCallObserver(
   const warnIfBlocked = createFeatureWarning(host);
   return {
     started: (call) => traces?.begin(call),
-    rejected: (call, error) => {
+    rejected: (call, error, reason) => {
       events.countFailedCall(error.code);
-      audit.rejected(call, error);
+      audit.rejected(call, error, reason);
       warnIfBlocked(call, error);
     },
     finished: (call, status) => {

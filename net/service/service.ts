@@ -117,8 +117,11 @@ import { permits, type Question } from "./access_admin/explain.ts";
 export interface CallObserver {
   /** Called before authentication. It may set `call.trace`. */
   started(call: IncomingCall): void;
-  /** Called when a call fails with an expected error, before `finished`. */
-  rejected(call: Call, error: ProglogError): void;
+  /**
+   * Called when a call fails with an expected error, before `finished`. `reason` is
+   * the message that the client gets.
+   */
+  rejected(call: Call, error: ProglogError, reason: string): void;
   /** Called last. `status` is the name of a gRPC status code, in every protocol. */
   finished(call: Call, status: string): void;
 }
@@ -276,9 +279,16 @@ export class Service {
     return denial && denialError(`${subject} is denied ${action}`, denial);
   }
 
-  /** Reports the expected error with which a call fails. */
-  reject(call: Call, error: ProglogError): void {
-    this.#options.observer?.rejected(call, error);
+  /**
+   * Reports the expected error with which a call fails. `reason` is the message that
+   * the client gets, which differs for a denial by rules that may be out of date.
+   */
+  reject(
+    call: Call,
+    error: ProglogError,
+    reason: string = error.message,
+  ): void {
+    this.#options.observer?.rejected(call, error, reason);
   }
 
   /** Ends a call. `status` is the name of a gRPC status code. */

@@ -24,8 +24,8 @@ export function serviceHooks(
     intercept: (call) => service.admitOrWait(call),
     mapError: (cause, call) => {
       if (!isProglogError(cause)) return undefined;
-      service.reject(call, cause);
       const error = service.authenticator?.age.toClientError(cause) ?? cause;
+      service.reject(call, cause, error.message);
       const status = statuses.get(error) ?? toStatusError(error);
       statuses.set(error, status);
       return status;

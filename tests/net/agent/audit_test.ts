@@ -152,3 +152,43 @@ Deno.test("a mistyped gossip key appears in neither the audit file nor the log",
     Deno.removeSync(directory, { recursive: true });
   }
 });
+
+Deno.test("a node that has not joined logs the reason that its client gets", async () => {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog_audit_" });
+  try {
+    initSecurityFiles({ directory });
+    const auditFile = join(directory, "audit.jsonl");
+    const options = {
+      ...agentOptions(directory, tlsSecurity(directory)),
+      gossipKeyFile: join(directory, "gossip.key"),
+      bootstrap: false,
+      bootstrapExpect: 3,
+      auditFile,
+    };
+    const nobody = certificateFiles(directory, "nobody-client");
+    using client = Deno.createHttpClient({
+      cert: Deno.readTextFileSync(nobody.certFile),
+      key: Deno.readTextFileSync(nobody.keyFile),
+      caCerts: [Deno.readTextFileSync(nobody.caFile)],
+    });
+    const reason =
+      "Cannot check access: this node has not joined its cluster yet";
+    await withAgent(options, async ({ address, lines }) => {
+      const response = await fetch(
+        `https://${address}/proglog.v1.Admin/GetStatus`,
+        {
+          client,
+          method: "POST",
+          headers: { "content-type": "application/json" },
+          body: "{}",
+        },
+      );
+      assert.equal((await response.json()).message, reason);
+      const denial = lines.find((line) => line.includes("denied a call"));
+      assert.ok(denial?.includes(reason), denial);
+      assert.equal(JSON.parse(Deno.readTextFileSync(auditFile)).reason, reason);
+    });
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+});

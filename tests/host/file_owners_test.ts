@@ -1,5 +1,6 @@
 /** Tests the owners of the files that offline commands create when they run as root. */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -19,6 +20,8 @@ import { ROOT_USER, testWith } from "../support/requirements.ts";
 
 const AGENT = "4242:4243";
 const ROOT = "0:0";
+/** The data directories of a cluster in the legacy format 1. */
+const FORMAT_1_DATA = new URL("../formats/6fc65b7.tar.gz", import.meta.url);
 
 /** Returns a directory and all paths below it. */
 function listTree(directory: string): string[] {
@@ -150,5 +153,19 @@ testWith(
         "5000:5001",
         "5000:5001",
       ]);
+    }),
+);
+
+testWith(
+  ROOT_USER,
+  "repair upgrade gives new files to the owner of the data directory",
+  () =>
+    Workspace.use(async (workspace) => {
+      const home = workspace.path("home");
+      Deno.mkdirSync(home);
+      execFileSync("tar", ["-xzf", fileURLToPath(FORMAT_1_DATA), "-C", home]);
+      giveToAgent(home);
+      await run(workspace, "repair", "upgrade", join(home, "n1"));
+      assert.deepEqual(listForeignPaths(home), []);
     }),
 );

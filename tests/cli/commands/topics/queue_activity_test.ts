@@ -54,12 +54,14 @@ Deno.test("formatGroupTable() shows the recent activity of a queue whose workers
   assert.match(format(600_001), / unknown +-$/);
 });
 
-Deno.test("groups does not present the restore of a position as the activity of its reader", () =>
+Deno.test("groups does not present the reset of a position as the activity of its reader", () =>
   withSecureCluster(async ({ expect }) => {
     await expect("topics create orders", /created/);
     await expect("produce -t orders a b", /1/);
     await expect("consume -t orders --cursor billing -n 1", /a/);
-    await expect("backup $D/b.backup", /./);
-    await expect("backup restore $D/b.backup --topic orders=copy", /restored/);
-    await expect("groups", /^billing .* copy .* changed \d+ s ago /m);
+    await expect(
+      "groups reset billing --kind cursor -t orders --to earliest --yes",
+      /billing/,
+    );
+    await expect("groups", /^billing .* orders .* changed \d+ s ago /m);
   }));

@@ -57,6 +57,7 @@ import {
 import { EXIT, ExitError, printJson } from "../../terminal/output.ts";
 import { checkLateJobs } from "./late_jobs.ts";
 import { checkQueues } from "./queue_health.ts";
+import { checkReaders } from "./reader_notices.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { checkStockGrpcClient } from "./grpc_check.ts";
 import { checkHiddenSpace } from "./hidden_space.ts";
@@ -233,6 +234,7 @@ async function checkCluster(
         ...nodeDiagnoses,
         ...queueDiagnoses,
         ...await checkLateJobs(queues.listed ?? [], snapshot, options),
+        ...await checkReaders(snapshot, options),
         ...listTables(snapshot.nodes).flatMap(checkQuotas),
         ...checkListeners(snapshot, members),
         ...grpcDiagnoses,

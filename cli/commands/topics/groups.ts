@@ -58,7 +58,7 @@ import { copyOffsets } from "./copy_offsets.ts";
 import {
   findChangedReader,
   findCursorReader,
-  listCursorReaders,
+  listReadersBesides,
   listReadersByTitle,
   type Reader,
   type ReaderFilter,
@@ -100,9 +100,8 @@ function listCommand(): AnyCommand {
         await warnOfIncompleteRestores(client, { name: topic });
         // Only a group has an owner and an idle time.
         if (Object.keys(filter).length > 0) return groups;
-        const ofGroups = new Set(groups.map(({ name }) => toCursorName(name)));
-        const others = await listCursorReaders(client, { topic });
-        return [...groups, ...others.filter(({ name }) => !ofGroups.has(name))];
+        const others = await listReadersBesides(client, groups, { topic });
+        return [...groups, ...others];
       }).then((all) =>
         all.filter((it) =>
           it.name.startsWith(prefix) || formatName(it).startsWith(prefix)

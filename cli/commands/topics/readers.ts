@@ -92,6 +92,17 @@ export async function listCursorReaders(
   return readers.filter((reader) => reader.kind === (kind ?? reader.kind));
 }
 
+/** Returns the cursors and queues that match, except those that hold the positions of `groups`. */
+export async function listReadersBesides(
+  client: ProglogClient,
+  groups: readonly GroupInfo[],
+  filter: ReaderFilter,
+): Promise<Reader[]> {
+  const ofGroups = new Set(groups.map(({ name }) => toCursorName(name)));
+  const readers = await listCursorReaders(client, filter);
+  return readers.filter(({ name }) => !ofGroups.has(name));
+}
+
 /** Returns the ends of the visible logs. It asks only if there are `logs`. */
 async function readEnds(
   client: ProglogClient,

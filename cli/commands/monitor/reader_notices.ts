@@ -1,0 +1,189 @@
+/**
+ * Finds the groups and cursors whose committed position is outside a partition: before its
+ * start, or beyond its end. The deleted jobs of a queue are a finding of `queue_health.ts`.
+ */
+import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { quoteName } from "../../../core/names.ts";
+import type { GroupInfo, ProglogClient } from "../../../net/client/mod.ts";
+import type { ClientOptions } from "../../options/options.ts";
+import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  listMissingGrants,
+  toReaderPermissions,
+} from "../../shared/filtered_listing.ts";
+import { listLogsIfPossible } from "../../shared/partitions.ts";
+import { formatCommand } from "../../text/command_line.ts";
+import { formatRecordCount } from "../../text/units.ts";
+import { formatName } from "../topics/group_output.ts";
+import { listReadersBesides, type Reader } from "../topics/readers.ts";
+import type { Diagnosis } from "./diagnoses.ts";
+
+/** Maximum duration of the search in all readers. */
+const SEARCH_MAX_MS = 2_000;
+/** Maximum number of groups whose partitions are examined. Each takes one request. */
+const DESCRIBED_GROUPS_MAX = 1_000;
+/** The number of notices of each kind that are kept when the others are only counted. */
+const NOTICES_MAX = 5;
+
+/** What a search has found so far. It remains valid if the search ends early. */
+interface SearchResult {
+  readonly readers: Reader[];
+  /** The notices about the groups that are beyond the end of a partition. */
+  readonly beyondEnd: Diagnosis[];
+}
+
+/**
+ * Returns notices about the visible readers that a trim or retention has overtaken, and
+ * about the groups that are beyond the end of a partition. It omits what it cannot read
+ * in time.
+ */
+export async function checkReaders(
+  { leader }: ClusterSnapshot,
+  options: ClientOptions,
+): Promise<Diagnosis[]> {
+  if (leader === undefined) return [];
+  // The leader filters the list of groups. A cursor needs a look-up of its topic, whose
+  // denial would appear in the audit log.
+  const missing = await listMissingGrants(
+    options,
+    toReaderPermissions(["cursor"], undefined),
+  );
+  const { readers, beyondEnd } = await withClient(
+    { ...options, isQuiet: true },
+    (client) => search(client, missing.length === 0 ? "all" : "groups"),
+  );
+  return [...limitNotices(listOvertaken(readers)), ...limitNotices(beyondEnd)];
+}
+
+/** Returns what it finds in time. It closes the client to end a request. */
+async function search(
+  client: ProglogClient,
+  scope: "all" | "groups",
+): Promise<SearchResult> {
+  const readers: Reader[] = [];
+  const beyondEnd: Diagnosis[] = [];
+  let closing: Promise<void> | undefined;
+  const timer = setTimeout(() => closing = client.close(), SEARCH_MAX_MS);
+  try {
+    for await (const group of client.groups.list()) readers.push(group);
+    const groups = [...readers];
+    if (scope === "all") {
+      for (const reader of await listReadersBesides(client, groups, {})) {
+        readers.push(reader);
+      }
+    }
+    for (const { name } of groups.slice(0, DESCRIBED_GROUPS_MAX)) {
+      const notice = await findBeyondEnd(client, name);
+      if (notice !== undefined) beyondEnd.push(notice);
+    }
+  } catch (error) {
+    // The time is up, the leader has failed, or the agent is too old to list groups.
+    if (!isProglogError(error)) throw error;
+  } finally {
+    clearTimeout(timer);
+    await closing;
+  }
+  return { readers, beyondEnd };
+}
+
+/** Returns a notice for the first partition in which a group is beyond the end. */
+async function findBeyondEnd(
+  client: ProglogClient,
+  name: string,
+): Promise<Diagnosis | undefined> {
+  const group = await describeIfExists(client, name);
+  for (const { topic, partitions } of group?.topics ?? []) {
+    const suspects = partitions.filter(({ committedOffset = 0, nextOffset }) =>
+      committedOffset > nextOffset
+    );
+    if (suspects.length === 0) continue;
+    // The description has the stable offset, which precedes the end of a partition
+    // with an open transaction. A consumer of uncommitted records may be between the two.
+    const logs = await listLogsIfPossible(client, topic);
+    const ends = new Map(logs.map((log) => [log.name, log.nextOffset]));
+    for (const { partition, committedOffset = 0 } of suspects) {
+      const end = ends.get(partitionLogName(topic, partition));
+      if (end === undefined || committedOffset <= end) continue;
+      const describe = formatCommand("groups describe", [name], {
+        kind: "group",
+      });
+      return {
+        observation: `group ${
+          quoteName(name)
+        }: its committed offset ${committedOffset} is beyond the end of partition ${partition} of topic ${topic}, which is ${end}, so it may skip records`,
+        remedy:
+          `Check all its offsets with \`${describe}\`, and move them with \`proglog groups reset\``,
+        isNotice: true,
+      };
+    }
+  }
+  return undefined;
+}
+
+/** Returns a group with its partitions, or undefined if it was deleted after the listing. */
+async function describeIfExists(
+  { groups }: ProglogClient,
+  name: string,
+): Promise<GroupInfo | undefined> {
+  try {
+    return await groups.describe(name);
+  } catch (error) {
+    if (isProglogError(error, "not_found")) return undefined;
+    throw error;
+  }
+}
+
+/** Returns a notice for each topic in which a reader was overtaken, the largest loss first. */
+function listOvertaken(readers: readonly Reader[]): Diagnosis[] {
+  return readers
+    .filter(({ kind, type }) => kind !== "queue" && type !== "share")
+    .flatMap((reader) =>
+      reader.topics.map(({ topic, lag }) => (
+        { reader, topic, count: lag.lostRecords }
+      ))
+    )
+    .filter(({ count }) => count > 0)
+    .sort((a, b) => b.count - a.count)
+    .map(({ reader, topic, count }) => describeOvertaken(reader, topic, count));
+}
+
+/**
+ * Returns the notice about an overtaken reader. `count` is an upper bound, because it
+ * includes offsets without a record. The reader may have read records without committing.
+ */
+function describeOvertaken(
+  reader: Reader,
+  topic: string,
+  count: number,
+): Diagnosis {
+  // A cursor that holds the positions of a group is listed under the group's name.
+  const name = formatName(reader);
+  const kind = reader.kind === "cursor" && name === reader.name
+    ? "cursor"
+    : "group";
+  const records = formatRecordCount(count);
+  const describe = formatCommand("topics describe", [topic]);
+  return {
+    observation: `${kind} ${
+      quoteName(name)
+    }: a trim or retention has deleted up to ${records} of topic ${topic} that it had not committed`,
+    remedy:
+      `Check the limits with \`${describe}\`. This notice ends when the reader commits a retained offset, or after \`proglog groups reset\` or \`proglog groups delete\``,
+    isNotice: true,
+  };
+}
+
+/** Returns the first notices, and one that counts the others. */
+function limitNotices(notices: readonly Diagnosis[]): readonly Diagnosis[] {
+  const omittedCount = notices.length - NOTICES_MAX;
+  // The count would take as much space as a single further notice.
+  if (omittedCount <= 1) return notices;
+  return [...notices.slice(0, NOTICES_MAX), {
+    observation: `${omittedCount} more notices about such readers are omitted`,
+    remedy:
+      "List the readers with `proglog groups`, and their offsets with `proglog groups describe`",
+    isNotice: true,
+  }];
+}

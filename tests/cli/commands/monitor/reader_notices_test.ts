@@ -1,0 +1,93 @@
+/** Tests the notices of `proglog doctor` about readers whose position is outside a partition. */
+import assert from "node:assert/strict";
+import { GroupClient } from "../../../net/gateway/kafka/support/group_client.ts";
+import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { withSecureCluster } from "../../support/secure_cluster.ts";
+
+/** Runs `doctor`, checks that it succeeds, and returns its output on one line. */
+async function runDoctor(cluster: TestCluster): Promise<string> {
+  const { code, out } = await cluster.run(["doctor"]);
+  assert.equal(code, 0, out);
+  return out.replace(/\s+/g, " ");
+}
+
+/** Runs a command that must succeed. */
+async function run(cluster: TestCluster, line: string): Promise<void> {
+  const { code, err } = await cluster.run(line.split(" "));
+  assert.equal(code, 0, err);
+}
+
+Deno.test("doctor reports the groups and cursors that a trim has overtaken", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("pay", "a", "b", "c");
+  await run(cluster, "groups reset idle -t pay --to 0 --yes");
+  await run(cluster, "groups reset current -t pay --to 3 --yes");
+  await run(cluster, "consume -t pay --cursor slow -n 1");
+  await run(cluster, "queues set pay");
+  assert.doesNotMatch(await runDoctor(cluster), /committed/);
+
+  await run(cluster, "trim -t pay --before latest --yes");
+  const out = await runDoctor(cluster);
+  assert.match(out, /-- group "idle": .* up to 3 records of topic pay that/);
+  assert.match(out, /-- cursor "slow": .* up to 2 records of topic pay that/);
+  assert.equal(out.match(/had not committed/g)?.length, 2);
+
+  await run(cluster, "groups reset idle --to earliest --yes");
+  await run(cluster, "groups reset slow --kind cursor --to earliest --yes");
+  assert.doesNotMatch(await runDoctor(cluster), /committed/);
+});
+
+Deno.test("doctor names the readers that have lost the most, and counts the others", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("pay", ..."abcdefgh");
+  for (let n = 0; n < 7; n++) {
+    const position = { topics: ["pay"], offset: 7 - n };
+    await cluster.client.groups.reset(`g${n}`, position);
+  }
+  await run(cluster, "trim -t pay --before latest --yes");
+  const out = await runDoctor(cluster);
+  assert.deepEqual(out.match(/(?<=group ")g\d/g), [
+    "g6",
+    "g5",
+    "g4",
+    "g3",
+    "g2",
+  ]);
+  assert.match(out, /2 more notices about such readers are omitted/);
+});
+
+Deno.test("doctor reports a group whose commit is beyond the end of a partition", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  await cluster.create("pay", "a", "b", "c");
+  const group = new GroupClient(kafka, "g");
+  assert.equal(await group.commit("pay", 3), 0);
+  assert.doesNotMatch(await runDoctor(cluster), /beyond the end/);
+  assert.equal(await group.commit("pay", 8), 0);
+  assert.match(
+    await runDoctor(cluster),
+    /-- group "g": its committed offset 8 is beyond the end of partition 0 of topic pay, which is 3/,
+  );
+});
+
+Deno.test("doctor causes no denial for a user who may not see the readers", () =>
+  withSecureCluster(async ({ expect, run, root }) => {
+    await expect("topics create pay --partitions 2", /pay/);
+    await expect("produce -t pay -p 1 a b", /1/);
+    await root.groups.reset("idle", { topics: ["pay"], offset: 0 });
+    await expect("consume -t pay --cursor slow -n 1", /a/);
+    await expect("trim -t pay --before latest --yes", /./);
+    await expect("doctor", /group "idle".*cursor "slow"/s);
+    const token = await expect(
+      "users create monitor --grant describe:cluster",
+      /add/,
+    );
+    const user = { env: { PROGLOG_AUTH_TOKEN: token.trim() } };
+    const out = await expect("doctor", /^no problems found/, user);
+    assert.doesNotMatch(out, /idle|slow/);
+    const history = await run("doctor history --events");
+    assert.doesNotMatch(history.out, /denied a call/);
+  }));

@@ -2,15 +2,21 @@
  * Finds the waiting jobs whose due time may come from a clock that was ahead. A job stores
  * only its due time, not the delay that was requested, so the leader cannot correct it.
  */
+import { isRestored } from "../../../core/cluster/logs/restore_origin.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { JOB_BACKOFF_MAX_MS } from "../../../core/limits.ts";
 import { formatDuration } from "../../../core/text/units.ts";
 import { MINUTE_MS } from "../../../core/timing/time.ts";
-import type { JobInfo, ProglogClient } from "../../../net/client/mod.ts";
+import type {
+  JobInfo,
+  LogInfo,
+  ProglogClient,
+} from "../../../net/client/mod.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import { listMissingGrants } from "../../shared/filtered_listing.ts";
+import { listLogsIfPossible } from "../../shared/partitions.ts";
 import {
   describeNamedQueue,
   formatQueueCommand,
@@ -94,17 +100,24 @@ async function runSearches(
 
 /** Returns a notice for the first late job, which counts the others that it has seen. */
 async function findLateJob(
-  { queues }: ProglogClient,
+  client: ProglogClient,
   { queue, state }: Search,
   nowMs: number,
 ): Promise<Diagnosis | undefined> {
   let first: Diagnosis | undefined;
   let otherCount = 0;
   let count = 0;
+  let labels: LogInfo["labels"] | undefined;
   try {
     const filter = { log: queue.log, queue: queue.queue, state };
-    for await (const job of queues.jobs(filter)) {
-      const diagnosis = judgeJob(job, queue, nowMs);
+    for await (const job of client.queues.jobs(filter)) {
+      if (hasFutureTimestamp(job, nowMs)) {
+        labels ??= await readLabels(client, queue.log);
+      }
+      const problem = findProblem(job, { queue, labels, nowMs });
+      const diagnosis = problem === undefined
+        ? undefined
+        : toDiagnosis(job, queue, problem);
       if (diagnosis !== undefined && first !== undefined) otherCount++;
       first ??= diagnosis;
       if (++count === JOBS_MAX) break;
@@ -123,21 +136,55 @@ async function findLateJob(
   };
 }
 
-/** Returns a notice if a job is suspect. A producer or a worker may have chosen its due time. */
-function judgeJob(
-  { offset, state, appendTimeMs, dueMs = 0 }: JobInfo,
-  queue: NamedQueue,
-  nowMs: number,
-): Diagnosis | undefined {
+/** Reports whether the timestamp of a job's record is more than a minute after `nowMs`. */
+function hasFutureTimestamp({ record }: JobInfo, nowMs: number): boolean {
+  return (record?.timestampMs ?? 0) > nowMs + MINUTE_MS;
+}
+
+/** Returns the labels of a log, or none if it is not visible. */
+async function readLabels(
+  client: ProglogClient,
+  log: string,
+): Promise<LogInfo["labels"]> {
+  const logs = await listLogsIfPossible(client, log);
+  return logs.find(({ name }) => name === log)?.labels ?? {};
+}
+
+/** Returns why a job is suspect, if it is. A producer or a worker may have chosen its due time. */
+function findProblem(
+  job: JobInfo,
+  { queue, labels, nowMs }: {
+    readonly queue: NamedQueue;
+    /** The labels of the queue's log. They are needed only for a future timestamp. */
+    readonly labels: LogInfo["labels"] | undefined;
+    readonly nowMs: number;
+  },
+): string | undefined {
+  const { offset, state, appendTimeMs, dueMs = 0 } = job;
   const waitMs = dueMs - nowMs;
-  const isFromFuture = appendTimeMs > nowMs + MINUTE_MS && waitMs > MINUTE_MS;
-  const exceedsBackoff = state === "retrying" &&
-    waitMs > Math.max(queue.retryMs, JOB_BACKOFF_MAX_MS) + MINUTE_MS;
-  if (!isFromFuture && !exceedsBackoff) return undefined;
+  if (waitMs <= MINUTE_MS) return undefined;
   const wait = formatDuration(waitMs);
-  const problem = isFromFuture
-    ? `was added by a clock that was ahead of the leader's, and is due in ${wait}`
-    : `has failed, and is next due in ${wait}, which exceeds the queue's backoff: its worker asked for that, or a clock was wrong`;
+  if (appendTimeMs > nowMs + MINUTE_MS) {
+    return `was added by a clock that was ahead of the leader's, and is due in ${wait}`;
+  }
+  const backoffMaxMs = Math.max(queue.retryMs, JOB_BACKOFF_MAX_MS);
+  if (state === "retrying" && waitMs > backoffMaxMs + MINUTE_MS) {
+    return `has failed, and is next due in ${wait}, which exceeds the queue's backoff: its worker asked for that, or a clock was wrong`;
+  }
+  // A restore replaces the append time. It keeps the original one as the timestamp,
+  // unless the producer has set a timestamp, and the two cases look the same.
+  if (hasFutureTimestamp(job, nowMs) && isRestored(labels, offset)) {
+    return `was restored with a timestamp in the future, and is due in ${wait}: its producer set that timestamp, or a clock was ahead when it was added`;
+  }
+  return undefined;
+}
+
+/** Returns the notice about a suspect job. */
+function toDiagnosis(
+  { offset }: JobInfo,
+  queue: NamedQueue,
+  problem: string,
+): Diagnosis {
   const retry = formatQueueCommand("retry", queue, [`${offset}`]);
   return {
     observation: `${describeNamedQueue(queue)}: job ${offset} ${problem}`,

@@ -183,7 +183,8 @@ function summarize(job: InspectedJob) {
     stack: stack?.slice(0, PREVIEW_BYTES).toWellFormed(),
     result: result && copyStart(result),
     valueBytes: record?.value.length,
-    record: record && toPreview(record),
+    // After a restore, only the timestamp shows when the job was added.
+    record: record && { ...toPreview(record), timestampMs: record.timestampMs },
   };
 }
 

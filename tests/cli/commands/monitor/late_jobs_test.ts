@@ -37,3 +37,40 @@ Deno.test("doctor reports the jobs that got their due times from a clock that wa
   await cluster.run("queues retry bills 1 2 --yes".split(" "));
   assert.doesNotMatch(await doctor(), /queue (mail|bills):/);
 });
+
+Deno.test("doctor reports the late jobs of a restored topic", async () => {
+  await using cluster = await TestCluster.start();
+  const run = async (line: string): Promise<string> => {
+    const { code, out, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 0, out + err);
+    return out.replace(/\s+/g, " ");
+  };
+  const bills = cluster.client.queue("bills");
+  await bills.add("waits", { id: "a", delayMs: 50 * DAY_MS });
+  {
+    using cleanup = new DisposableStack();
+    const { now } = Date;
+    Date.now = () => now() + 2 * DAY_MS;
+    cleanup.defer(() => Date.now = now);
+    await bills.add("waits", { id: "b", delayMs: 60_000 });
+    await bills.add("waits", { id: "c", delayMs: 60_000 });
+  }
+  await run(`backup take ${cluster.directory}/f`);
+  await run("topics delete bills --yes");
+  await run(`backup restore ${cluster.directory}/f --topic bills`);
+  // A producer's timestamp alone does not make a job suspect.
+  const timestampMs = Date.now() + DAY_MS;
+  const value = new TextEncoder().encode(`${timestampMs}`);
+  const headers = [{ name: "proglog-not-before", value }];
+  await cluster.client.produce([{ value, timestampMs, headers }], {
+    log: "bills",
+  });
+
+  const out = await run("doctor");
+  assert.match(
+    out,
+    /queue bills: job 1 was restored with a timestamp in the future, and is due in 2 d: .*At least 1 more job is affected/,
+  );
+  await run("queues retry bills 1 2 --yes");
+  assert.doesNotMatch(await run("doctor"), /queue bills:/);
+});

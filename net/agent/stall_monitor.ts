@@ -1,11 +1,12 @@
 /**
- * Detects process stalls and slow disk syncs, and logs them after the fact. A
- * stall is measured by how late a timer fires, which is also exported as event
- * loop lag.
+ * Detects process stalls, slow disk syncs and steps of the wall clock, and logs
+ * them after the fact. A stall is measured by how late a timer fires, which is
+ * also exported as event loop lag.
  */
 import type { Scheduler } from "../../core/env.ts";
 import { timerSlackMs } from "../../core/timing/coalescing_scheduler.ts";
 import { Histogram } from "../../core/collections/histogram.ts";
+import { MINUTE_MS } from "../../core/timing/time.ts";
 import { alignDelayToSecond } from "../../core/timing/whole_second.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
@@ -24,9 +25,14 @@ const CHECK_INTERVAL_MS = 1_000;
 const STALL_THRESHOLD_MS = 1_000;
 /** Minimum interval between warnings about slow syncs. */
 const WARNING_INTERVAL_MS = 10_000;
+/** The size above which a step of the wall clock is logged. */
+const CLOCK_STEP_THRESHOLD_MS = MINUTE_MS;
+/** Maximum duration of a reading of both clocks. A slower reading is discarded. */
+const CLOCK_READING_MAX_MS = 100;
 
 /**
- * Measures event loop lag once a second and warns about stalls and slow syncs.
+ * Measures event loop lag once a second and warns about stalls, slow syncs and
+ * steps of the wall clock.
  */
 export class StallMonitor implements Part {
   readonly name = "stall monitor";
@@ -37,6 +43,8 @@ export class StallMonitor implements Part {
   #cancelTimer: ReturnType<Scheduler["after"]> = () => undefined;
   #reportedSlowSyncCount = 0;
   #lastWarningAtMs = -Infinity;
+  /** The wall time minus the monotonic time, as of the last valid reading. */
+  #clockOffsetMs: number | undefined;
 
   constructor(
     host: Pick<Host, "clock" | "scheduler" | "logger">,
@@ -47,6 +55,7 @@ export class StallMonitor implements Part {
   }
 
   start(): Promise<void> {
+    this.#checkClock();
     this.#scheduleCheck();
     return Promise.resolve();
   }
@@ -70,8 +79,27 @@ export class StallMonitor implements Part {
         });
       }
       this.#checkSyncs(nowMs);
+      this.#checkClock();
       this.#scheduleCheck();
     });
+  }
+
+  /**
+   * Logs a change of the difference between the wall clock and the monotonic clock.
+   * Both advance while the process is paused. The monotonic clock may stop while the
+   * machine is suspended, which looks like a forward step, so the message names no cause.
+   */
+  #checkClock(): void {
+    const { clock, logger } = this.#host;
+    const monotonicMs = clock.monotonicMs();
+    const offsetMs = clock.wallMs() - monotonicMs;
+    // A pause between the two readings would look like a step.
+    if (clock.monotonicMs() - monotonicMs > CLOCK_READING_MAX_MS) return;
+    const stepMs = Math.round(offsetMs - (this.#clockOffsetMs ?? offsetMs));
+    this.#clockOffsetMs = offsetMs;
+    if (Math.abs(stepMs) > CLOCK_STEP_THRESHOLD_MS) {
+      logger.warn(LOG_MESSAGES.clockStepped, { step_ms: stepMs });
+    }
   }
 
   #checkSyncs(nowMs: number): void {

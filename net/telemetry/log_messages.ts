@@ -38,6 +38,7 @@ export const LOG_MESSAGES = {
   ready: "ready",
   clockJumped:
     "the clock jumped ahead: retention by age ignores the jump for a day",
+  clockStepped: "the wall clock moved relative to the monotonic clock",
   adminCall: "an operator's call",
   denied: "denied a call",
 } as const;

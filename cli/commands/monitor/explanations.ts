@@ -12,6 +12,7 @@ import type { Timeline, TimelineEvent } from "./timeline.ts";
 import type { Explanation } from "./explanation.ts";
 import { explainLeaderChange, toLeaderChange } from "./election_causes.ts";
 import {
+  explainClockSteps,
   explainRejectedAppends,
   explainStalls,
   omitStalledSyncs,
@@ -38,6 +39,7 @@ export function explain(merged: Timeline): Explanation[] {
     ...elections,
     ...explainRejectedAppends(timeline.events),
     ...stalls,
+    ...explainClockSteps(timeline.events),
     ...explainOutages(timeline, elections),
     ...explainStorage(timeline.events),
     ...explainDeletions(timeline.events),

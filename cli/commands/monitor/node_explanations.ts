@@ -1,6 +1,7 @@
-/** Finds the periods in which a node rejected appends or stalled, in its log events. */
+/** Finds the rejected appends, the stalls and the clock steps of a node in its log events. */
 import { parseFullFollowers } from "../../../core/text/full_disks.ts";
 import { parseStopReason } from "../../../core/text/stopped_replicas.ts";
+import { formatDuration } from "../../../core/text/units.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import type { TimelineEvent } from "./timeline.ts";
 import type { Explanation } from "./explanation.ts";
@@ -54,6 +55,32 @@ export function explainStalls(events: readonly TimelineEvent[]): Explanation[] {
     return gapMs < STALL_GAP_MS
       ? []
       : [{ timeMs, ...stall, evidence: [event] }];
+  });
+}
+
+/**
+ * Returns one explanation for each step of a node's wall clock. A node cannot tell a
+ * forward step from a suspension of its machine, or an error from its correction.
+ */
+export function explainClockSteps(
+  events: readonly TimelineEvent[],
+): Explanation[] {
+  const steps = events.filter(({ message }) =>
+    message === LOG_MESSAGES.clockStepped
+  );
+  return steps.map((event) => {
+    const stepMs = Number(event.fields["step_ms"]);
+    const direction = stepMs > 0 ? "ahead" : "back";
+    const size = formatDuration(Math.abs(stepMs));
+    return {
+      timeMs: event.timeMs,
+      incident:
+        `the wall clock of ${event.node} moved ${direction} by ${size} relative to its monotonic clock`,
+      cause: stepMs > 0
+        ? "the clock was set ahead, or the machine was suspended"
+        : "the clock was set back",
+      evidence: [event],
+    };
   });
 }
 

@@ -22,7 +22,7 @@ const IMPLEMENTATION = [
   "net/client/retry.ts",
 ];
 /** The files that classify an error as an outage, but do not wait for its end. */
-const CLASSIFIERS = ["cli/commands/backup/restore_logs.ts"];
+const CLASSIFIERS = ["cli/commands/backup/disturbances.ts"];
 /** The options that keep a command running. */
 const LOOP_OPTIONS = ["--follow", "--exec"];
 

@@ -205,10 +205,17 @@ export interface DeletedGroups {
   readonly deleted: readonly string[];
   /** The number of selected groups that were kept because they have members. */
   readonly activeCount: number;
-  /** The number of waiting records that the deleted share groups drop, unless it is 0. */
-  readonly waitingCount?: number;
   /** The names of the first 100 of them. */
   readonly active: readonly string[];
+  /**
+   * The number of open jobs that the deleted share groups drop, unless it is 0. In a
+   * compacted topic it is an upper bound.
+   */
+  readonly openCount?: number;
+  /** The part of `openCount` that waits on disk, unless it is 0. */
+  readonly waitingCount?: number;
+  /** The number of dead jobs that are deleted with the share groups, unless it is 0. */
+  readonly deadCount?: number;
 }
 
 const FILTER_CHECKS = {
@@ -397,16 +404,23 @@ export class Groups {
       return { deletedCount: 0, deleted: [], activeCount: 0, active: [] };
     }
     const call = dryRun ? this.#callLeader : this.#callLeaderOnce;
-    const { deletedCount, deleted, activeCount, active, waitingCount } =
-      await call(
-        Service.method.delete,
-        {
-          filter: { ...withDefaults(checked), idleMs: BigInt(idleMs) },
-          dryRun,
-        },
-      );
-    const waiting = waitingCount > 0 && { waitingCount: Number(waitingCount) };
-    return { deletedCount, deleted, activeCount, active, ...waiting };
+    const { deletedCount, deleted, activeCount, active, ...jobs } = await call(
+      Service.method.delete,
+      {
+        filter: { ...withDefaults(checked), idleMs: BigInt(idleMs) },
+        dryRun,
+      },
+    );
+    const { openCount, waitingCount, deadCount } = jobs;
+    return {
+      deletedCount,
+      deleted,
+      activeCount,
+      active,
+      ...openCount > 0 && { openCount: Number(openCount) },
+      ...waitingCount > 0 && { waitingCount: Number(waitingCount) },
+      ...deadCount > 0 && { deadCount: Number(deadCount) },
+    };
   }
 
   /**

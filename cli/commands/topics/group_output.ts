@@ -12,6 +12,7 @@ import type {
   GroupMember,
   GroupResetResult,
 } from "../../../net/client/mod.ts";
+import { formatCount } from "../../shared/queue_table.ts";
 import { toPlainJson } from "../../terminal/output.ts";
 import { formatTable, type TableOptions } from "../../text/table.ts";
 import { formatRecordCount } from "../../text/units.ts";
@@ -303,18 +304,35 @@ function countFirstOffsets({ moves }: GroupResetResult): number {
 
 /** Formats the groups that a deletion removes, and those that it keeps. */
 export function formatDeletion(
-  { deleted, deletedCount, active, activeCount, waitingCount = 0 }:
-    DeletedGroups,
+  result: DeletedGroups,
   { done }: { readonly done: boolean },
 ): string[] {
+  const { deleted, deletedCount, active, activeCount } = result;
   const verbs = done ? ["deleted", "kept"] : ["would delete", "would keep"];
   const kept = `${verbs[1]} ${formatGroupCount(activeCount)} with members`;
   return [
     `${verbs[0]} ${formatGroupCount(deletedCount)}`,
     ...formatNames(deleted, deletedCount),
-    ...describeDroppedJobs({ count: waitingCount }),
+    ...describeShareJobs(result),
     ...activeCount === 0 ? [] : [kept, ...formatNames(active, activeCount)],
   ];
+}
+
+/** Describes the open and dead jobs that the deletion of share groups drops. */
+function describeShareJobs(
+  { openCount = 0, waitingCount = 0, deadCount = 0 }: DeletedGroups,
+): string[] {
+  const lines: string[] = [];
+  if (openCount > 0) {
+    const jobs = formatCount(openCount, "open job");
+    lines.push(`this drops ${jobs}, but deletes no records`);
+  }
+  lines.push(...describeDroppedJobs({ count: waitingCount }));
+  if (deadCount > 0) {
+    const jobs = formatCount(deadCount, "dead job");
+    lines.push(`this deletes ${jobs}, which can then no longer be retried`);
+  }
+  return lines;
 }
 
 function formatGroupCount(count: number): string {

@@ -4,6 +4,7 @@ import {
   encodeCursorCommand,
 } from "../../../../core/cluster/cursors/cursor_commands.ts";
 import { isShareQueue } from "../../../../core/cluster/queues/queue_limits.ts";
+import { countOpenJobs } from "../../../../core/cluster/queues/queues.ts";
 import { countStoredJobs } from "../../../../core/cluster/queues/store_state.ts";
 import { CURSORS } from "../../../../core/cluster/section_tags.ts";
 import {
@@ -49,6 +50,16 @@ const CONCURRENT_DELETIONS_MAX = 256;
 /** The number of names that a response lists. Further groups are only counted. */
 const LISTED_GROUPS_MAX = 100;
 
+/** The numbers of jobs that the deletion of share groups drops. */
+interface JobCounts {
+  readonly openCount: number;
+  /** The part of `openCount` that is in the stores of the queues. */
+  readonly waitingCount: number;
+  readonly deadCount: number;
+}
+
+const NO_JOBS: JobCounts = { openCount: 0, waitingCount: 0, deadCount: 0 };
+
 /** A request to delete some offsets of a group. */
 export interface DeleteOffsetsRequest {
   readonly groupId: string;
@@ -87,7 +98,7 @@ export async function deleteGroups(
     selectGroups(raftGroup, call, { filter, access: "delete" }),
   );
   const names = { deleted: [] as string[], active: [] as string[] };
-  const waitingCounts = countWaitingRecords(raftGroup);
+  const jobCounts = countShareJobs(raftGroup);
   try {
     for (const chunk of toChunks(selected, CONCURRENT_DELETIONS_MAX)) {
       await groupBarrier(raftGroup, call, chunk);
@@ -117,20 +128,37 @@ export async function deleteGroups(
     deleted: names.deleted.slice(0, LISTED_GROUPS_MAX),
     activeCount: names.active.length,
     active: names.active.slice(0, LISTED_GROUPS_MAX),
-    waitingCount: names.deleted
-      .reduce((sum, id) => sum + (waitingCounts.get(toCursorName(id)) ?? 0), 0),
+    ...names.deleted.flatMap((id) => jobCounts.get(toCursorName(id)) ?? [])
+      .reduce(addJobCounts, NO_JOBS),
   };
 }
 
-/** Returns the number of open jobs in the stores of share groups, by the name of the queue. */
-function countWaitingRecords({ replica }: RaftGroup): Map<string, number> {
-  const counts = new Map<string, number>();
+/** Returns the numbers of jobs of each share group, by the name of its queues. It reads no records. */
+function countShareJobs({ replica }: RaftGroup): Map<string, JobCounts> {
+  const counts = new Map<string, JobCounts>();
   for (const queue of replica.queues.values()) {
-    const count = countStoredJobs(queue.store);
-    if (count === 0 || !isShareQueue(replica, queue)) continue;
-    counts.set(queue.name, count + (counts.get(queue.name) ?? 0));
+    if (!isShareQueue(replica, queue)) continue;
+    const { name, logId, finished, store } = queue;
+    const log = replica.logById(logId);
+    const from = Math.max(finished.floor, log.lowestOffset);
+    const recordCount = from < log.stableOffset ? log.countRecords(from) : 0;
+    const total = addJobCounts(counts.get(name) ?? NO_JOBS, {
+      openCount: countOpenJobs(queue, recordCount),
+      waitingCount: countStoredJobs(store),
+      deadCount: store.summary.dead,
+    });
+    counts.set(name, total);
   }
   return counts;
+}
+
+/** Returns the sum of two sets of counts. */
+function addJobCounts(a: JobCounts, b: JobCounts): JobCounts {
+  return {
+    openCount: a.openCount + b.openCount,
+    waitingCount: a.waitingCount + b.waitingCount,
+    deadCount: a.deadCount + b.deadCount,
+  };
 }
 
 function checkDeletionFilter(

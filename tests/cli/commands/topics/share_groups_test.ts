@@ -248,3 +248,37 @@ Deno.test("the plan of a deletion counts the dead jobs of a share group", async 
     assert.match(await run(`${line} --dry-run`), /this deletes 1 dead job,/);
   }
 });
+
+Deno.test("the commands of groups treat a share group as its queues", async (t) => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  const run = async (line: string): Promise<string> => {
+    const { code, out, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 0, err);
+    return out;
+  };
+  await run("topics create pay");
+  await run("produce --topic pay a b c d");
+  await run("groups set pay share.auto.offset.reset=earliest");
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const member = await join(kafka, "pay");
+  assert.deepEqual(await member.fetch(), [0, 1, 2, 3]);
+  await member.acknowledge(0, REJECT);
+  await member.acknowledge(2, ACCEPT);
+  await until(
+    "the dead record is listed",
+    async () => /rejected/.test(await run("queues failures pay")),
+  );
+  assert.doesNotMatch(await run("groups delete --prefix p --dry-run"), /job/);
+  const leave = { groupId: "pay", memberId: "m", memberEpoch: -1 };
+  await kafka.request(SHARE_GROUP_HEARTBEAT, 1, leave);
+
+  await t.step("groups delete counts the open and dead jobs", async () => {
+    const out = await run("groups delete pay --dry-run");
+    assert.match(out, /this drops 2 open jobs,/);
+    assert.match(out, /this deletes 1 dead job,/);
+    const json = JSON.parse(await run("groups delete pay --dry-run --json"));
+    assert.deepEqual([json.open_count, json.dead_count], [2, 1]);
+  });
+});

@@ -149,6 +149,8 @@ async function inspectShareGroup({ page }: ConsoleSession): Promise<void> {
   const jobs = page.getByLabel("Jobs", { exact: true }).getByRole("listitem");
   await jobs.nth(2).waitFor();
   await checkAccessibility(page, "share-group");
+  assert.equal(await page.getByRole("button", { name: "Reset…" }).count(), 0);
+  await page.getByText("To reset a share group, open its queue").waitFor();
   const job = jobs.filter({ hasText: "in partition 1 of topic orders" });
   await job.getByRole("button", { name: '{"order":5}' }).click();
   await job.locator("pre", { hasText: '"order": 5' }).waitFor();

@@ -58,7 +58,8 @@ export function GroupView({ name }: { readonly name: string }) {
         <p class="quiet subtitle">${group ? describeGroup(group) : " "}</p>
       </div>
       ${group && !isReadOnly() && html`
-        <button onClick=${() => setDialogKind("reset")}>Reset…</button>
+        ${group.type !== "share" &&
+          html`<button onClick=${() => setDialogKind("reset")}>Reset…</button>`}
         <${Menu} label="Actions for ${name}" items=${[
           ["Delete…", () => setDialogKind("delete")],
         ]} />

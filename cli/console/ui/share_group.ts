@@ -14,10 +14,17 @@ import {
   useQueues,
 } from "./queue_list.ts";
 import { QueueTable } from "./queues_view.ts";
-import { html, renderPollFailure, renderProperties } from "./view.ts";
+import {
+  html,
+  isReadOnly,
+  renderPollFailure,
+  renderProperties,
+} from "./view.ts";
 
 const POLL_INTERVAL_MS = 3_000;
 const DEAD_JOBS_SHOWN_MAX = 5;
+const RESET_TEXT =
+  "To reset a share group, open its queue and reset each partition there.";
 
 interface Props {
   readonly group: Group;
@@ -35,6 +42,8 @@ export function ShareGroupQueues({ group }: Props) {
   return html`
     ${renderPollFailure({ data, failure })}
     ${queues.length > 0 && html`<${QueueTable} rows=${mergeQueues(queues)} />`}
+    ${queues.length > 0 && !isReadOnly() &&
+      html`<p class="after">${RESET_TEXT}</p>`}
     ${result && html`<p class=${result.kind} role="status">${result.text}</p>`}
     ${queuesWithDeadJobs.length > 0 &&
       html`<${DeadJobs} queues=${queuesWithDeadJobs} onResult=${setResult} />`}

@@ -281,4 +281,18 @@ Deno.test("the commands of groups treat a share group as its queues", async (t) 
     const json = JSON.parse(await run("groups delete pay --dry-run --json"));
     assert.deepEqual([json.open_count, json.dead_count], [2, 1]);
   });
+
+  await t.step("a rejected reset names a command that works", async () => {
+    for (const scope of ["", " --topic pay"]) {
+      const line = `groups reset pay --to earliest --yes${scope}`;
+      const { code, err } = await cluster.run(line.split(" "));
+      assert.notEqual(code, 0);
+      const [, remedy] = /`proglog (groups reset .*)`/.exec(err)!;
+      await run(
+        `${remedy} --yes`.replace("TOPIC", "pay")
+          .replace("POSITION", "earliest"),
+      );
+    }
+    assert.equal((await cluster.client.groups.describe("pay")).lag.records, 4);
+  });
 });

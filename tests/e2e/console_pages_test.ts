@@ -54,6 +54,7 @@ const STEPS: readonly [string, (session: ConsoleSession) => Promise<void>][] = [
   ["lists groups, share groups and cursors together", listReaders],
   ["opens the right page for each released link", followReleasedLinks],
   ["shows a share group's dead jobs, settings and queue", inspectShareGroup],
+  ["says how far the history reaches back", checkHistoryCoverage],
   ["pauses and resumes all partitions of a queue", pauseQueue],
   ["inspects, runs and removes a schedule", manageSchedule],
   ["says that permissions have filtered a listing", checkFilteredListings],
@@ -167,6 +168,11 @@ async function inspectShareGroup({ page }: ConsoleSession): Promise<void> {
   // The member has released these jobs, so they are due although they have failed.
   assert.equal(await page.getByRole("button", { name: /^Retry/ }).count(), 0);
   await checkAccessibility(page, "queue-partition");
+}
+
+async function checkHistoryCoverage({ page }: ConsoleSession): Promise<void> {
+  await open(page, "history");
+  await page.getByText("This history reaches back only to").waitFor();
 }
 
 async function pauseQueue({ page }: ConsoleSession): Promise<void> {

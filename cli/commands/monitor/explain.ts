@@ -205,11 +205,14 @@ function formatTimestamp(timeMs: number): string {
 }
 
 /** Converts a report to the JSON output, whose keys must stay stable. */
-function reportToJson({ explanations, events, findings }: IncidentReport) {
+function reportToJson(
+  { explanations, events, findings, coverageNotice }: IncidentReport,
+) {
   return {
     explanations: explanations.map(explanationToJson),
     events: events.map(eventToJson),
     findings,
+    ...(coverageNotice !== undefined && { coverage_notice: coverageNotice }),
   };
 }
 

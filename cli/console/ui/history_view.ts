@@ -3,18 +3,18 @@
  * first.
  */
 import { useMemo, useState } from "preact/hooks";
+import { capitalize } from "../../../core/text/vocabulary.ts";
 import { listNamedLogs, toEventLines } from "./event_text.ts";
 import { formatEventTime, Incident } from "./incident.ts";
 import { usePartitions } from "./partitions.ts";
-import { useReport } from "./report.ts";
+import { type Report, useReport } from "./report.ts";
 import { getInputValue, html, renderPollFailure } from "./view.ts";
 import { formatCount } from "./format.ts";
 
 const EVENTS_MAX = 300;
 const NO_INCIDENTS_TEXT =
   "The available log lines show no leader changes, rejected writes or stalls.";
-const COVERAGE_TEXT =
-  "This history covers at most one day. It lacks the events of unreachable nodes, and those from before a node's restart.";
+const COVERAGE_TEXT = "This history covers at most one day.";
 
 /** Renders the History page. */
 export function HistoryView() {
@@ -36,7 +36,7 @@ export function HistoryView() {
       ? failure === "" && html`<p class="quiet" role="status">
         Collecting events from all nodes…</p>`
       : html`
-        <p class="quiet">${COVERAGE_TEXT}</p>
+        <p class="quiet">${describeCoverage(report)}</p>
         ${report.explanations.length === 0
           ? html`
             <div class="card empty">
@@ -66,4 +66,9 @@ export function HistoryView() {
           }</p>`}
       `}
   `;
+}
+
+/** Says which period the report covers, and which events it may lack. */
+function describeCoverage({ coverage_notice: notice }: Report): string {
+  return notice === undefined ? COVERAGE_TEXT : `${capitalize(notice)}.`;
 }

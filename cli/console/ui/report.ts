@@ -34,6 +34,11 @@ export interface Report {
   readonly explanations: readonly Explanation[];
   readonly events: readonly LogEvent[];
   readonly findings: readonly Finding[];
+  /**
+   * Says which events may be missing, if the events of a node do not cover the whole day.
+   * The name is fixed by the JSON report.
+   */
+  readonly coverage_notice?: string;
 }
 
 /** Returns the latest report. A new value of `reloadKey` triggers an immediate poll. */

@@ -1,6 +1,7 @@
 /** Tests that `proglog doctor history` says only what the log lines show. */
 import assert from "node:assert/strict";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
+import { TestCluster } from "../../support/cluster.ts";
 import { proglog } from "../../support/proglog.ts";
 
 Deno.test("doctor history does not rule out incidents before its oldest log line", async () => {
@@ -20,4 +21,12 @@ Deno.test("doctor history does not rule out incidents before its oldest log line
   } finally {
     Deno.removeSync(directory, { recursive: true });
   }
+});
+
+Deno.test("doctor history --json has the notice about its coverage", async () => {
+  await using cluster = await TestCluster.start();
+  const { out, err } = await cluster.run(["doctor", "history", "--json"]);
+  const { coverage_notice: notice } = JSON.parse(out);
+  assert.match(notice, /^this history reaches back only to /);
+  assert.ok(err.includes(notice));
 });

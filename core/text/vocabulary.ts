@@ -164,3 +164,14 @@ export function describeQueueAlone(
 export function capitalize(description: string): string {
   return description.charAt(0).toUpperCase() + description.slice(1);
 }
+
+/**
+ * Returns the state that listings show for a reader with paused queues, given whether each
+ * of its queues is paused. Returns undefined if none is.
+ */
+export function toPauseState(
+  arePaused: readonly boolean[],
+): "Paused" | "PartlyPaused" | undefined {
+  if (!arePaused.includes(true)) return undefined;
+  return arePaused.includes(false) ? "PartlyPaused" : "Paused";
+}

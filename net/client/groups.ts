@@ -64,6 +64,11 @@ export interface GroupInfo {
   readonly members: readonly GroupMember[];
   /** The settings that are set, if any. It is absent in the results of {@link Groups.list}. */
   readonly configs?: Readonly<Record<string, string>>;
+  /**
+   * "Paused" if all queues of a share group are paused, and "PartlyPaused" if some are.
+   * Otherwise it is absent.
+   */
+  readonly pauseState?: string;
 }
 
 /** The records that a group has not processed, in partitions with a committed offset. */
@@ -498,6 +503,7 @@ function toGroupInfo(group: WireGroup): GroupInfo {
     members: group.members.map((member) => toMember(member, group)),
     ...Object.keys(group.configs).length > 0 &&
       { configs: { ...group.configs } },
+    ...group.pauseState !== "" && { pauseState: group.pauseState },
   };
 }
 

@@ -57,7 +57,7 @@ export function formatGroupTable(
       formatName(group),
       formatKind(group),
       formatTopicNames(group),
-      formatMembership(group, group.state),
+      formatMembership(group, group.pauseState ?? group.state),
       formatMembership(group, `${group.memberCount}`),
       hasNoVisibleTopic(group)
         ? "unknown"
@@ -118,7 +118,8 @@ function countUncommitted({ topics }: GroupInfo): number {
 
 /** Formats the state, the members and the partitions of a group. */
 export function formatGroupDetails(group: Reader, view: View): string[] {
-  const { state, protocol, owner, lag } = group;
+  const { protocol, owner, lag } = group;
+  const state = group.pauseState ?? group.state;
   const summary = formatEscapedTable([
     [formatKind(group), formatName(group)],
     [

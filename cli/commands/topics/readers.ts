@@ -22,7 +22,10 @@ import {
   listLogsIfPossible,
   lookUpPartitions,
 } from "../../shared/partitions.ts";
-import { QUEUE_NAME_DEFAULT } from "../../../core/text/vocabulary.ts";
+import {
+  QUEUE_NAME_DEFAULT,
+  toPauseState,
+} from "../../../core/text/vocabulary.ts";
 import { maxAge } from "../../../core/timing/age.ts";
 import { getLagAge } from "../../shared/cursor_lag.ts";
 import { toCursorName } from "../../../net/group_cursor_names.ts";
@@ -170,10 +173,8 @@ function describeState(
   cursors: readonly PlacedCursor[],
   memberCount: number,
 ): string {
-  const pausedCount = cursors.filter(({ queue }) => queue?.isPaused).length;
-  if (pausedCount === cursors.length) return "Paused";
-  if (pausedCount > 0) return "PartlyPaused";
-  return memberCount > 0 ? "Stable" : "Empty";
+  const arePaused = cursors.map(({ queue }) => queue?.isPaused ?? false);
+  return toPauseState(arePaused) ?? (memberCount > 0 ? "Stable" : "Empty");
 }
 
 /** Returns the total lag of cursors. That of a queue counts its open jobs. */

@@ -61,7 +61,8 @@ export function useGroup(
 }
 
 /** Returns the state of a group as the console shows it, such as "stable". */
-export function describeState({ state }: Group): string {
+export function describeState({ state, pauseState }: Group): string {
+  if (pauseState) return pauseState === "Paused" ? "paused" : "partly paused";
   const isRebalancing = state.endsWith("Rebalance") || state === "Assigning" ||
     state === "Reconciling";
   return isRebalancing ? "rebalancing" : state.toLowerCase();

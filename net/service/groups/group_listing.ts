@@ -23,6 +23,7 @@ import type { RaftGroup } from "../raft_group.ts";
 import { listOverrides } from "../share_groups/share_queue.ts";
 import type { Call } from "../types.ts";
 import type { Assignment } from "../../../core/kafka/consumer_protocol.ts";
+import { toPauseState } from "../../../core/text/vocabulary.ts";
 import { maxAge } from "../../../core/timing/age.ts";
 import {
   groupBarrier,
@@ -109,7 +110,7 @@ export async function listGroupPage(
     const snapshot = takeSnapshot(raftGroup, name);
     if (snapshot === undefined) continue;
     const progress = await readProgress(raftGroup, call, snapshot);
-    groups.push(summarize(snapshot, progress));
+    groups.push(summarize(raftGroup, snapshot, progress));
     size.partitions += Math.max(
       snapshot.logIds.length,
       progress.reduce((sum, { topic }) => sum + topic.logIds.length, 0),
@@ -136,7 +137,7 @@ export async function inspectGroup(
     await includeStoredJobs(raftGroup, call, name, item);
   }
   return {
-    ...summarize(snapshot, progress),
+    ...summarize(raftGroup, snapshot, progress),
     configs: Object.fromEntries(readGroupConfigs(raftGroup.replica, name)),
     topics: progress.map((item) => ({
       ...summarizeTopic(item),
@@ -310,6 +311,7 @@ function readPosition(
 }
 
 function summarize(
+  raftGroup: RaftGroup,
   snapshot: GroupSnapshot,
   progress: readonly TopicProgress[],
 ): Fields<api.GroupInfo> {
@@ -326,7 +328,21 @@ function summarize(
     memberCount: snapshot.members.length,
     lag: topics.map(({ lag }) => lag).reduce(addLag, NO_LAG),
     topics,
+    pauseState: findPauseState(raftGroup, name, progress),
   };
+}
+
+/** Returns the pause state of a share group's queues in the listed topics, if any is paused. */
+function findPauseState(
+  { coordinator, replica: { queues } }: RaftGroup,
+  groupId: string,
+  progress: readonly TopicProgress[],
+): string | undefined {
+  if (!coordinator.isShareGroup(groupId)) return undefined;
+  const name = toCursorName(groupId);
+  const states = progress.flatMap(({ topic }) => topic.logIds)
+    .flatMap((logId) => queues.get({ logId, name }) ?? []);
+  return toPauseState(states.map((state) => queues.pauses.has(state)));
 }
 
 function summarizeTopic(

@@ -282,6 +282,17 @@ Deno.test("the commands of groups treat a share group as its queues", async (t) 
     assert.deepEqual([json.open_count, json.dead_count], [2, 1]);
   });
 
+  await t.step("groups shows that the queue is paused", async () => {
+    await run("queues pause pay");
+    assert.match(await run("groups"), /pay +share group +pay +Paused /);
+    assert.match(await run("groups --prefix p"), / Paused /);
+    assert.match(await run("groups describe pay"), /state +Paused/);
+    const [group] = JSON.parse(await run("groups --json")).groups;
+    assert.deepEqual([group.state, group.pause_state], ["Empty", "Paused"]);
+    await run("queues resume pay");
+    assert.doesNotMatch(await run("groups"), /Paused/);
+  });
+
   await t.step("a rejected reset names a command that works", async () => {
     for (const scope of ["", " --topic pay"]) {
       const line = `groups reset pay --to earliest --yes${scope}`;

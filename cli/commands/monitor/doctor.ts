@@ -56,6 +56,7 @@ import {
 } from "../../options/options.ts";
 import { EXIT, ExitError, printJson } from "../../terminal/output.ts";
 import { checkLateJobs } from "./late_jobs.ts";
+import { resolveOldestJobs } from "./oldest_jobs.ts";
 import { checkQueues } from "./queue_health.ts";
 import { checkReaders } from "./reader_notices.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
@@ -201,7 +202,11 @@ async function checkCluster(
       ...options,
       gossipAddresses,
     });
-    const queues = await checkQueues(snapshot, options);
+    const queues = await checkQueues(
+      snapshot,
+      options,
+      (listed) => resolveOldestJobs(listed, { snapshot, options }),
+    );
     const findings = [...findProblems(snapshot, Date.now()), ...queues.stuck];
     const healthDiagnoses = findings.map((
       finding,

@@ -14,19 +14,15 @@ import type {
 } from "../../../net/client/mod.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
-import { withClient } from "../../shared/connection.ts";
-import { listMissingGrants } from "../../shared/filtered_listing.ts";
 import { listLogsIfPossible } from "../../shared/partitions.ts";
 import {
   describeNamedQueue,
   formatQueueCommand,
   type NamedQueue,
 } from "../../shared/queue_names.ts";
-import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 import type { Diagnosis } from "./diagnoses.ts";
+import { searchJobs } from "./job_search.ts";
 
-/** Maximum duration of the search in all queues. */
-const SEARCH_MAX_MS = 2_000;
 /** Maximum number of jobs that are examined for each queue and state. */
 const JOBS_MAX = 1_000;
 
@@ -40,28 +36,13 @@ interface Search {
  * Reports the first late job of each queue and state. It reports none while the leader's
  * clock is wrong, or if the user may not read all topics.
  */
-export async function checkLateJobs(
+export function checkLateJobs(
   queues: readonly NamedQueue[],
-  { nodes }: ClusterSnapshot,
+  snapshot: ClusterSnapshot,
   options: ClientOptions,
 ): Promise<Diagnosis[]> {
-  const leader = nodes.find(({ role }) => role === "leader");
-  const searches = listSearches(queues);
-  if (searches.length === 0 || !leader?.status?.nowMs) return [];
-  if (findWrongClocks(nodes, Date.now()).has(leader)) return [];
-  // A denied listing would appear in the audit log.
-  const resource = { kind: "log", name: "", isPrefix: true } as const;
-  const missing = await listMissingGrants(options, [{
-    action: "consume",
-    resource,
-  }]);
-  if (missing.length > 0) return [];
   // The snapshot is a few seconds old, which the tolerance of a minute covers.
-  const nowMs = Number(leader.status.nowMs);
-  return await withClient(
-    { ...options, isQuiet: true },
-    (client) => runSearches(client, searches, nowMs),
-  );
+  return searchJobs(listSearches(queues), findLateJob, { snapshot, options });
 }
 
 /** Lists the failed jobs first, because a search for delayed ones may read a backlog. */
@@ -74,28 +55,6 @@ function listSearches(queues: readonly NamedQueue[]): Search[] {
     )
       .map((queue): Search => ({ queue, state: "delayed" })),
   ];
-}
-
-/** Returns the diagnoses that it finds in time. It closes the client to end a listing. */
-async function runSearches(
-  client: ProglogClient,
-  searches: readonly Search[],
-  nowMs: number,
-): Promise<Diagnosis[]> {
-  const diagnoses: Diagnosis[] = [];
-  let closing: Promise<void> | undefined;
-  const timer = setTimeout(() => closing = client.close(), SEARCH_MAX_MS);
-  try {
-    for (const search of searches) {
-      if (closing !== undefined) break;
-      const diagnosis = await findLateJob(client, search, nowMs);
-      if (diagnosis !== undefined) diagnoses.push(diagnosis);
-    }
-  } finally {
-    clearTimeout(timer);
-    await closing;
-  }
-  return diagnoses;
 }
 
 /** Returns a notice for the first late job, which counts the others that it has seen. */

@@ -28,15 +28,20 @@ export interface QueueHealth {
   readonly problems: readonly QueueFinding[];
 }
 
-/** Returns the queues that the caller may read, and their problems. */
+/**
+ * Returns the queues that the caller may read, and their problems. `refine` may add to the
+ * listing before it is judged.
+ */
 export async function checkQueues(
   snapshot: ClusterSnapshot,
   options: ClientOptions,
+  refine?: (queues: readonly NamedQueue[]) => Promise<NamedQueue[]>,
 ): Promise<QueueHealth & { readonly listed?: readonly NamedQueue[] }> {
   try {
     const { value = [], failure } = await queryQueues(snapshot, options);
     if (failure !== undefined) return describeFailure(failure);
-    return { ...await judgeQueues(value, snapshot, options), listed: value };
+    const listed = await refine?.(value) ?? value;
+    return { ...await judgeQueues(listed, snapshot, options), listed };
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return describeFailure(error.message);

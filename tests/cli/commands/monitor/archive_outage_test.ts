@@ -46,3 +46,34 @@ Deno.test("doctor names a queue whose due jobs are in an unavailable archive", a
   await waitFor(cluster, "doctor", /queue mail: jobs are stalled: Cannot read/);
   await restarted.close();
 });
+
+Deno.test("doctor finds the oldest due job of an archived queue without a worker", async () => {
+  await using cluster = await TestCluster.start();
+  const directory = `${cluster.directory}/archive`;
+  await Deno.mkdir(directory);
+  await waitFor(
+    cluster,
+    `backup enable --archive file://${directory}`,
+    /checked/,
+  );
+  const mail = cluster.client.queue("mail");
+  await mail.add(0, { delayMs: 100 * DELAY_MS });
+  await mail.add(1);
+  await cluster.client.queue("later").add(0, { delayMs: 100 * DELAY_MS });
+  await waitFor(cluster, "cluster pack", /erased/);
+  await cluster.stop();
+
+  const { now } = Date;
+  using cleanup = new DisposableStack();
+  cleanup.defer(replace(Date, "now", () => now() + 2 * DELAY_MS));
+  await cluster.resume();
+  await waitFor(cluster, "queues", /mail .* unknown/);
+  const out = (await cluster.run(["doctor"])).out.replace(/\s+/g, " ");
+  assert.match(out, /queue mail: job 1 has been open for at least 20 min/);
+  assert.doesNotMatch(out, /queue later:/);
+
+  await cluster.stop();
+  await Deno.rename(directory, `${directory}.unmounted`);
+  await cluster.resume();
+  await waitFor(cluster, "doctor", /queue mail: has jobs that may be delayed/);
+});

@@ -98,6 +98,8 @@ export interface ClusterSnapshot {
   /** The name of a node with a `certificateError` that another node follows. */
   readonly unreachableLeader?: string | undefined;
   readonly nodes: readonly NodeSnapshot[];
+  /** The members of the gossip pool, as reported by the first agent contacted. */
+  readonly members: readonly Member[];
   /** The feature level; undefined if only agents older than 0.3.0 responded. */
   readonly featureLevel: FeatureLevel | undefined;
 }
@@ -166,6 +168,7 @@ export async function takeClusterSnapshot(
     clusterId: contacted.clusterId,
     log: logs[0],
     logs,
+    members,
     leader: leaderStatus?.nodeName,
     unreachableLeader: unreachableLeader?.name,
     featureLevel: leaderStatus?.featureLevel ??
@@ -197,20 +200,28 @@ interface FirstContact extends Pick<ClientOptions, "addrs"> {
 /**
  * Contacts one of the agents in `options`, preferably a member of a cluster. In an outage,
  * a node that has lost its data knows neither the cluster nor its grants, so its response
- * or rejection does not speak for the other nodes.
+ * or rejection does not speak for the other nodes. Neither does a timeout: a client of
+ * several addresses waits for the silent ones while it has found no leader.
  */
 async function contactAnyNode(options: ClientOptions): Promise<FirstContact> {
   try {
     const first = await contactAgent(options);
     return isMember(first) ? first : await contactMember(options) ?? first;
   } catch (error) {
-    const isRejection = isProglogError(error) &&
-      (error.code === "permission_denied" ||
-        error.details["kind"] === "access_unconfirmed");
-    const other = isRejection ? await contactMember(options) : undefined;
+    const other = mayOtherNodeRespond(error)
+      ? await contactMember(options)
+      : undefined;
     if (other === undefined) throw toOutageError(error, options.addrs);
     return other;
   }
+}
+
+/** Reports whether an error is a rejection or a timeout, which may concern only some nodes. */
+function mayOtherNodeRespond(error: unknown): boolean {
+  if (!isProglogError(error)) return false;
+  const { code, details: { kind } } = error;
+  return code === "permission_denied" || kind === "access_unconfirmed" ||
+    code === "deadline_exceeded" || kind === "silent";
 }
 
 /**

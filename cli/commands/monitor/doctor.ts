@@ -34,10 +34,8 @@ import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
 import {
   type ClusterSnapshot,
   takeClusterSnapshot,
-  withNodeAddresses,
 } from "../../shared/cluster_snapshot.ts";
 import { addOwnFlags } from "../../shared/target_flags.ts";
-import { withClient } from "../../shared/connection.ts";
 import {
   checkCertificates,
   checkDisk,
@@ -191,10 +189,7 @@ async function checkCluster(
 ): Promise<ClusterReport> {
   try {
     const snapshot = await takeClusterSnapshot(options);
-    const members = await withClient(
-      withNodeAddresses(options, snapshot),
-      (client) => client.members(),
-    );
+    const { members } = snapshot;
     const gossipAddresses = new Map(
       members.map(({ tags, address }) => [tags["node_id"] ?? "", address]),
     );

@@ -1,0 +1,46 @@
+/** Tests the commands that take a snapshot of a cluster that has lost its majority. */
+import assert from "node:assert/strict";
+import { until } from "../../e2e/support/process.ts";
+import { TestCluster } from "../support/cluster.ts";
+
+/** Returns a listener that never accepts, so that connections to `address` hang. */
+function listenSilently(address: string): Deno.TcpListener {
+  const port = Number(address.split(":")[1]);
+  return Deno.listen({ hostname: "127.0.0.1", port });
+}
+
+Deno.test("takeClusterSnapshot() reports the only node that responds within a short timeout", async (t) => {
+  await using first = await TestCluster.start({ nodeName: "a" });
+  const [seed] = await first.client.members();
+  const joining = { bootstrap: false, joinSeeds: [seed!.address] };
+  await using second = await TestCluster.start({ ...joining, nodeName: "b" });
+  await using third = await TestCluster.start({ ...joining, nodeName: "c" });
+  await until(
+    "the cluster has three voters",
+    async () => /3 of 3 voters up/.test((await first.run(["status"])).out),
+  );
+  await second.stop();
+  await first.stop();
+  using _first = listenSilently(first.address);
+  using _second = listenSilently(second.address);
+  await until("the last node knows of no leader", async () => {
+    const { logs } = await third.client.status();
+    return !logs[0]!.raft!.replicas.some(({ isLeader }) => isLeader);
+  });
+  const addresses = [first, second, third].map(({ address }) => address);
+  const reports = {
+    "status": /NO LEADER FOUND, 1 of 3 voters reachable/,
+    "status --check": /^down: .*no leader found/,
+    "doctor": /the cluster: /,
+  };
+
+  for (const [line, pattern] of Object.entries(reports)) {
+    await t.step(line, async () => {
+      const { out, err } = await third.run(
+        [...line.split(" "), "--timeout", "2s"],
+        { PROGLOG_ADDR: addresses.join(",") },
+      );
+      assert.match(out, pattern, out + err);
+    });
+  }
+});

@@ -90,7 +90,7 @@ export function statusCommand(): AnyCommand {
     .argument("[node]", "name or ID of a node")
     .addOption(commandLineOnly(new Option(
       "--check",
-      "print only the health, and exit with 0 if healthy, 1 if down, or 3 if something needs attention; implied by --wait and --live",
+      "print only the health, and exit with 0 if healthy, 1 if down or the check fails, or 3 if something needs attention; implied by --wait and --live",
     ).default(false)));
   findOption(command, "wait")?.implies({ check: true });
   findOption(command, "live")?.implies({ check: true });

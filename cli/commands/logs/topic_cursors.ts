@@ -22,8 +22,8 @@ export interface TopicCursorChange {
   readonly apply: (log: string, mode: Mode) => Promise<Plan>;
 }
 
-/** Matches a count in a remark, as in "this deletes 3 dead jobs". */
-const COUNT_PATTERN = / \d+ /;
+/** Matches a remark that has a count but names no partition, as "this deletes 3 dead jobs". */
+const COUNT_PATTERN = /^(?!.*partition \d).* \d+ /;
 
 /** Returns a function that keeps the items in the logs of a topic, ordered by partition. */
 export async function selectByTopic(

@@ -62,7 +62,7 @@ import {
   readMode,
   runPlan,
 } from "../../shared/plan.ts";
-import { formatNames } from "../../text/names.ts";
+import { formatScheduleIds } from "../../shared/schedule_ids.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatAge, formatLocalSeconds } from "../../text/times.ts";
 import { parseKeyValue } from "../../text/units.ts";
@@ -339,23 +339,16 @@ async function reportDeadLetters(
 
 /** Names the schedules that have moved with a renamed topic. */
 async function reportSchedules(
-  { queues }: ProglogClient,
+  client: ProglogClient,
   topic: string,
 ): Promise<void> {
-  try {
-    const ids = (await queues.schedules(topic)).map(({ id }) => id);
-    if (ids.length === 0) return;
-    printNotice(
-      `these schedules now add their jobs to ${topic}: ${
-        formatNames(ids, ids.length)
-      }. To stop one, run \`${
-        formatCommand("queues schedule", [topic])
-      } ID --delete\``,
-    );
-  } catch (error) {
-    // The rename has succeeded, and the caller may not be allowed to look.
-    if (!isProglogError(error)) throw error;
-  }
+  const ids = await formatScheduleIds(client, topic);
+  if (ids === undefined) return;
+  printNotice(
+    `these schedules now add their jobs to ${topic}: ${ids}. To stop one, run \`${
+      formatCommand("queues schedule", [topic])
+    } ID --delete\``,
+  );
 }
 
 /** Resolves to the current name of a log, or to undefined if there is no such log. */

@@ -5,6 +5,7 @@ import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
 import type {
   Logs,
   Mode,
+  Plan,
   ProglogClient,
   TopicInfo,
 } from "../../../net/client/mod.ts";
@@ -27,6 +28,7 @@ import {
   warnOfOtherSettings,
 } from "../../options/if_not_exists.ts";
 import { partitionOption } from "../../shared/topic_option.ts";
+import { formatScheduleIds } from "../../shared/schedule_ids.ts";
 import { withClient } from "../../shared/connection.ts";
 import { warnOfIncompleteRestores } from "../../shared/incomplete_restores.ts";
 import {
@@ -326,9 +328,9 @@ function deleteCommand(): AnyCommand {
   }).action(async (names, { json }, cmd) => {
     await warnIfBackupStalled(readClientOptions(cmd));
     await changeTopics(cmd, {
-      preview: ({ topics }, name) => topics.delete(name, "dry_run"),
-      async run({ topics }, name) {
-        const plan = await topics.delete(name, readMode(cmd));
+      preview: (client, name) => deleteTopic(client, name, "dry_run"),
+      async run(client, name) {
+        const plan = await deleteTopic(client, name, readMode(cmd));
         printPlan(plan, { json, extraFields: { name } });
       },
     });
@@ -339,6 +341,19 @@ function deleteCommand(): AnyCommand {
       (client) => reportDeadLetterLogs(client, names),
     );
   });
+}
+
+/** Deletes a topic, and adds its schedules to the remarks of the plan. */
+async function deleteTopic(
+  client: ProglogClient,
+  name: string,
+  mode: Mode,
+): Promise<Plan> {
+  const ids = await formatScheduleIds(client, name);
+  const plan = await client.topics.delete(name, mode);
+  if (ids === undefined) return plan;
+  const remark = `the deletion includes these schedules: ${ids}`;
+  return { ...plan, remarks: [...plan.remarks, remark] };
 }
 
 function partitionsOption(description: string) {

@@ -1,4 +1,4 @@
-/** Tests `proglog topics rename`. */
+/** Tests what `proglog topics rename` and `topics delete` say about dead letters and schedules. */
 import assert from "node:assert/strict";
 import { TestCluster } from "../../support/cluster.ts";
 
@@ -42,4 +42,14 @@ Deno.test("a rename names the schedules that keep adding jobs to the topic", asy
   const { err } = await cluster.run("topics rename mail old".split(" "));
   assert.match(err, /now add their jobs to old: hourly\./);
   assert.match(err, /`proglog queues schedule old ID --delete`/);
+});
+
+Deno.test("the deletion of a topic names its schedules", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.run("queues set mail".split(" "));
+  await cluster.run("queues schedule mail hourly x --every 1h".split(" "));
+  for (const flag of ["--dry-run", "--yes"]) {
+    const { out } = await cluster.run(["topics", "delete", "mail", flag]);
+    assert.match(out, /^the deletion includes these schedules: hourly$/m);
+  }
 });

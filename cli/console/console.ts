@@ -34,6 +34,8 @@ import { PAGE_GZIP_BASE64 } from "./gen/page.ts";
 import { createProxyMethods, createReadOnlyMethods } from "./proxy_methods.ts";
 
 const CONNECTIONS_MAX = 1_000;
+/** The timeout of a call to a single node, after which the page shows it as not responding. */
+const NODE_TIMEOUT_MS = 2_000;
 /**
  * The page's Content Security Policy. It allows eval because record filters are
  * JavaScript that the user types.
@@ -249,7 +251,7 @@ class ClientPool {
     const client = createClient({
       ...this.#connectOptions,
       addrs: [address],
-      timeoutMs: 2_000,
+      timeoutMs: NODE_TIMEOUT_MS,
     });
     this.#clientsByAddress.set(address, client);
     return client;

@@ -3,7 +3,7 @@
  * samples for the charts.
  */
 import { useEffect, useState } from "preact/hooks";
-import { call, GET_SERVERS, isDenied } from "./api.ts";
+import { call, CallError, GET_SERVERS, isDenied } from "./api.ts";
 import { getNowMs, updateSkew } from "./clock.ts";
 import type {
   LogStatus,
@@ -24,8 +24,6 @@ import { errorMessage } from "./format.ts";
 const POLL_INTERVAL_MS = 2_000;
 /** The interval for a user without permission. Agents audit each denied call. */
 const DENIED_POLL_INTERVAL_MS = 60_000;
-/** The timeout of a call to a single node. */
-const NODE_TIMEOUT_MS = 1_500;
 const HISTORY_MS = 3_600_000;
 /**
  * The longest gap between two polls from which a sample is still computed.
@@ -59,7 +57,8 @@ export interface Cluster {
   readonly isDenied: boolean;
 }
 
-const EMPTY_CLUSTER: Cluster = {
+/** The state before the first poll. */
+export const EMPTY_CLUSTER: Cluster = {
   nodes: [],
   leader: undefined,
   logs: [],
@@ -99,7 +98,8 @@ export function useCluster(): Cluster {
   return cluster;
 }
 
-async function fetchCluster(previous: Cluster): Promise<Cluster> {
+/** Polls all nodes once. If that fails, it returns the previous state with the failure. */
+export async function fetchCluster(previous: Cluster): Promise<Cluster> {
   try {
     const { servers } = await call<{ servers: Server[] }>(
       GET_SERVERS,
@@ -116,7 +116,8 @@ async function fetchCluster(previous: Cluster): Promise<Cluster> {
     }).sort((a, b) => a.server.id < b.server.id ? -1 : 1);
     updateSkew(nodes);
     const snapshot = { atMs: getNowMs(), nodes: responding };
-    const history = await extendHistory(previous, snapshot, servers);
+    const reachable = servers.filter((_, index) => statuses[index]);
+    const history = await extendHistory(previous, snapshot, reachable);
     const logs = (leader ?? responding[0])?.logs ?? [];
     return {
       nodes,
@@ -166,9 +167,12 @@ async function fetchHistory(servers: readonly Server[]): Promise<Sample[]> {
   return mergeSamples(perNode, getNowMs());
 }
 
+/**
+ * Calls one node. The console's server limits the wait for it. A timeout here would also
+ * count the wait for one of the browser's connections, and blame a healthy node.
+ */
 function callNode<Result>({ rpcAddr }: Server, method: string) {
-  const signal = AbortSignal.timeout(NODE_TIMEOUT_MS);
-  return call<Result>(method, {}, { node: rpcAddr, signal });
+  return call<Result>(method, {}, { node: rpcAddr });
 }
 
 /**
@@ -191,7 +195,8 @@ async function fetchStatus(server: Server): Promise<NodeStatus | undefined> {
     // If the node is down, the client may have reached another node.
     return status.nodeName === server.id ? status : undefined;
   } catch (error) {
-    if (isDenied(error)) throw error;
+    // Any other error is a failure to reach the console.
+    if (isDenied(error) || !(error instanceof CallError)) throw error;
     return undefined; // The page shows the node as not responding.
   }
 }

@@ -1,0 +1,47 @@
+/** Tests how the console's page polls the nodes. */
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+import {
+  EMPTY_CLUSTER,
+  fetchCluster,
+} from "../../../cli/console/ui/cluster_state.ts";
+
+const SERVERS = ["a", "b"].map((id) => ({ id, rpcAddr: id }));
+
+/** Polls a console whose node `b` is down, and that responds for `a` with `getStatus`. */
+async function poll(getStatus: (signal: AbortSignal) => Promise<object>) {
+  using cleanup = new DisposableStack();
+  const { fetch } = globalThis;
+  cleanup.defer(() => globalThis.fetch = fetch);
+  const calls = [];
+  globalThis.fetch = async (path, { headers, signal }) => {
+    const [method, node] = [path.split("/").at(-1), headers["proglog-node"]];
+    calls.push(`${method} ${node}`);
+    if (method === "GetServers") return Response.json({ servers: SERVERS });
+    if (node === "b") {
+      return Response.json({ code: "unavailable" }, { status: 503 });
+    }
+    return Response.json(
+      method === "GetRates" ? { samples: [] } : await getStatus(signal),
+    );
+  };
+  return { ...await fetchCluster(EMPTY_CLUSTER), calls };
+}
+
+Deno.test("fetchCluster() does not take a wait in the browser for an unreachable node", async () => {
+  const { nodes, failure, calls } = await poll(async (signal) => {
+    await sleep(1_600, undefined, { signal: signal ?? undefined });
+    return { nodeName: "a", logs: [] };
+  });
+  assert.equal(failure, "");
+  assert.deepEqual(nodes.map((node) => node.isUnreachable), [false, true]);
+  assert.ok(!calls.includes("GetRates b"));
+});
+
+Deno.test("fetchCluster() does not blame the nodes if the console does not respond", async () => {
+  const { nodes, failure } = await poll(() =>
+    Promise.reject(new TypeError("Failed to fetch"))
+  );
+  assert.notEqual(failure, "");
+  assert.deepEqual(nodes, []);
+});

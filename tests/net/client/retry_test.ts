@@ -56,3 +56,16 @@ Deno.test("backOff() fails at once at a full table, and retries other overloads"
   // An operation without a time limit waits for the operator.
   await retry.backOffDuringOutage(full, "attempt");
 });
+
+Deno.test("errorToReport() prefers an earlier failure of the archive to a timeout", async () => {
+  const time = new InstantTime();
+  const env = { clock: time, scheduler: time, random: new SeededRandom(1) };
+  const retry = new RetryState(env, 10_000);
+  await retry.backOff(
+    new ProglogError("unavailable", "Cannot read the archive s3://logs", {
+      details: { kind: "archive" },
+      outcome: "not_done",
+    }),
+  );
+  assert.match(retry.errorToReport(TIMEOUT).message, /archive s3:/);
+});

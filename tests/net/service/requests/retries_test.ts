@@ -34,3 +34,12 @@ Deno.test("RetryState lets the caller try another node if TLS to the leader keep
 Deno.test("RetryState waits until the deadline for the successor of a leader that is down", async () => {
   assert.equal((await failToConnect("refused")).seconds, 10);
 });
+
+Deno.test("RetryState returns a failure of the archive at once, so that the deadline cannot hide it", async () => {
+  const { error, seconds } = await failToConnect("archive");
+  assert.deepEqual([error.details.kind, error.outcome], [
+    "archive",
+    "not_done",
+  ]);
+  assert.equal(seconds, 0);
+});

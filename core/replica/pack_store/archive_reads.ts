@@ -24,6 +24,8 @@ const FAIL_FAST_MS = 1_000;
 const REPEATS_MAX = 3;
 /** The time after which a read that has been repeated once is not repeated again. */
 const REPEAT_WINDOW_MS = 5_000;
+/** The time after which a read that has not ended counts as stalled. */
+const STALL_MS = 500;
 /** The name that a probe asks for. It is not a valid name of a pack. */
 const PROBE_NAME = "probe";
 
@@ -39,9 +41,19 @@ export class ArchiveReads {
   /** The last error of an outage, until a request succeeds. */
   #outage: { readonly error: ProglogError; readonly atMs: number } | undefined;
   #probing: Promise<boolean> | undefined;
+  /** The calls of `read` that have not ended, oldest first. */
+  readonly #pending = new Set<{ readonly startedMs: number }>();
 
   constructor(parts: ArchiveReadsParts) {
     this.#parts = parts;
+  }
+
+  /** Whether a call of `read` is waiting for an archive that is slow or down. */
+  get isStalled(): boolean {
+    const [oldest] = this.#pending;
+    if (oldest === undefined) return false;
+    const waitedMs = this.#parts.clock.monotonicMs() - oldest.startedMs;
+    return waitedMs >= STALL_MS || this.#outage !== undefined;
   }
 
   /**
@@ -54,10 +66,14 @@ export class ArchiveReads {
     if (outage && nowMs - outage.atMs < FAIL_FAST_MS) throw outage.error;
     // While an outage lasts, the read and the probe wait for the same timeout.
     const probe = outage && this.#probe();
+    const read = { startedMs: nowMs };
+    this.#pending.add(read);
     try {
       return await this.readOnce(pack, range);
     } catch (error) {
       return await this.diagnose(error, { pack, range, probe });
+    } finally {
+      this.#pending.delete(read);
     }
   }
 

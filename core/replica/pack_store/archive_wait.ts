@@ -35,7 +35,7 @@ export function withArchiveDeadline(
     return new Promise((resolve, reject) => {
       const cancel = scheduler.after(
         remainingMs - marginMs,
-        () => reject(timeoutError(url)),
+        () => reject(archiveTimeoutError(url)),
       );
       cold.then(() => {
         cancel();
@@ -46,10 +46,18 @@ export function withArchiveDeadline(
   return { cold, waitUntil };
 }
 
-function timeoutError(url: string): ProglogError {
+/**
+ * Returns the error for a request that has waited too long for the archive at `url`.
+ * Its retry delay covers the margin. Otherwise a client would retry within the
+ * margin, and replace this error with a timeout whose outcome is unknown.
+ */
+export function archiveTimeoutError(url: string): ProglogError {
   return new ProglogError(
     "unavailable",
     `Cannot read the records: the archive ${url} did not respond in time`,
-    { outcome: "not_done", details: { kind: "archive" } },
+    {
+      outcome: "not_done",
+      details: { kind: "archive", retry_after_ms: MARGIN.maxMs },
+    },
   );
 }

@@ -22,6 +22,7 @@ import type { DiskSpace } from "../disk_space.ts";
 import { stoppingError } from "../errors.ts";
 import type { ReplicaOptions } from "../types.ts";
 import { ArchiveReads, isUnreadableError } from "./archive_reads.ts";
+import { archiveTimeoutError } from "./archive_wait.ts";
 import type { ManifestStore } from "./manifest_store.ts";
 import type { NewestManifest } from "./newest_manifest.ts";
 import { PackFiles } from "./pack_files.ts";
@@ -170,6 +171,14 @@ export class PackStorage {
     open?.store.close();
     this.#archive = { address, store: packs.openArchive(address) };
     return this.#archive.store;
+  }
+
+  /** The error for a request that runs out of time, if a read from the archive is stalled. */
+  get archiveStallError(): ProglogError | undefined {
+    const url = this.#archive?.address.url;
+    return url !== undefined && this.#archiveReads.isStalled
+      ? archiveTimeoutError(url)
+      : undefined;
   }
 
   /** Reads a range of a pack. Rejects with `corrupt` or `unavailable`. */

@@ -10,6 +10,7 @@ import { type Cold, isCold } from "../../../core/cold_read.ts";
 import type { Repeatable } from "../../../core/outcomes.ts";
 import type { ApiMethod, Fields, Plain } from "../../rpc/types.ts";
 import { confirmCallerIsWaiting } from "./abandoned_calls.ts";
+import { failIfArchiveStalls } from "./archive_stall.ts";
 import { leaderBarrier } from "../barriers.ts";
 import { waitForRead } from "../cold_reads.ts";
 import { checkCredential, isAccessError } from "../access/guard.ts";
@@ -380,22 +381,28 @@ export function runOnLeader<Request, Response>(
     checkCredential(call.peer);
     spec.authorize(call, request);
   };
+  const execute = async (): Promise<Response> => {
+    for (;;) {
+      await leaderBarrier(raftGroup, call);
+      // The policy, or the topic of the log, may have changed during a wait.
+      spec.authorize(call, request);
+      const response = await spec.execute(raftGroup, call, request);
+      if (!isCold(response)) return response;
+      await waitForRead(response, call.signal, call.deadlineMs);
+    }
+  };
+  const { isRepeatable = "no" } = spec;
   const run = (): Promise<Response> =>
     raftGroup.forwarder.unary(spec.method, call, {
       log,
       request,
-      isRepeatable: spec.isRepeatable ?? "no",
+      isRepeatable,
       authorize: spec.isAppend ? undefined : authorize,
-      execute: async () => {
-        for (;;) {
-          await leaderBarrier(raftGroup, call);
-          // The policy, or the topic of the log, may have changed during a wait.
-          spec.authorize(call, request);
-          const response = await spec.execute(raftGroup, call, request);
-          if (!isCold(response)) return response;
-          await waitForRead(response, call.signal, call.deadlineMs);
-        }
-      },
+      execute: () =>
+        failIfArchiveStalls(raftGroup, call, {
+          response: execute(),
+          isRepeatable,
+        }),
     });
   return spec.changesName
     ? confirmCallerIsWaiting(call, raftGroup.scheduler).then(run)

@@ -1,0 +1,56 @@
+/**
+ * Names the archive as the cause when a request on the leader runs out of time
+ * while the archive does not respond. A request often waits for the archive
+ * indirectly: for a queue that is loading, for a lock, or for work that several
+ * requests share. Those waits have no deadline, so this one covers them all.
+ */
+import { type Outcome, withOutcome } from "../../../core/errors.ts";
+import { type Repeatable, toCallerError } from "../../../core/outcomes.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { Call } from "../types.ts";
+
+/**
+ * The part of the remaining time that is left for sending the response. It is below
+ * the margins of direct reads and long polls, so that their own results come first.
+ */
+const MARGIN = { fraction: 0.05, maxMs: 150 };
+/** The longest timeout that is watched. Reads from the archive fail much sooner. */
+const TIMEOUT_MAX_MS = 3_600_000;
+
+/** A request that is running on the leader. */
+export interface RunningRequest<Response> {
+  readonly response: Promise<Response>;
+  readonly isRepeatable: Repeatable;
+  /**
+   * Called when the request is given up. It returns "not_done" only if the request has
+   * had no effect and will have none. By default, the outcome is "unknown".
+   */
+  readonly abandon?: () => Outcome;
+}
+
+/**
+ * Resolves to the response of a request. Rejects shortly before its deadline if the
+ * archive is stalled at that time. As after a timeout, the request may continue to run.
+ */
+export function failIfArchiveStalls<Response>(
+  { replica, clock, scheduler }: Pick<
+    RaftGroup,
+    "replica" | "clock" | "scheduler"
+  >,
+  { deadlineMs = Infinity }: Pick<Call, "deadlineMs">,
+  { response, isRepeatable, abandon }: RunningRequest<Response>,
+): Promise<Response> {
+  if (!replica.hasArchive) return response;
+  const remainingMs = Math.max(0, deadlineMs - clock.monotonicMs());
+  if (remainingMs > TIMEOUT_MAX_MS) return response;
+  const marginMs = Math.min(MARGIN.maxMs, MARGIN.fraction * remainingMs);
+  return new Promise((resolve, reject) => {
+    const cancel = scheduler.after(remainingMs - marginMs, () => {
+      const error = replica.archiveStallError;
+      if (error === undefined) return;
+      const outcome = abandon?.() ?? "unknown";
+      reject(toCallerError(withOutcome(error, outcome), isRepeatable));
+    });
+    response.then(resolve, reject).finally(cancel);
+  });
+}

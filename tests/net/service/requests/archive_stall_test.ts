@@ -1,0 +1,53 @@
+/** Tests the error of a request that runs out of time while the archive is stalled. */
+import assert from "node:assert/strict";
+import { archiveTimeoutError } from "../../../../core/replica/pack_store/archive_wait.ts";
+import { RetryState } from "../../../../net/client/retry.ts";
+import { failIfArchiveStalls } from "../../../../net/service/requests/archive_stall.ts";
+import { VirtualTime } from "../../../support/virtual_time.ts";
+
+const DEADLINE_MS = 10_000;
+const STALL = archiveTimeoutError("s3://logs");
+
+/** Runs a request that would respond just before its deadline. Resolves to its result or error. */
+function runSlowRequest(archiveStallError, request) {
+  const time = new VirtualTime();
+  const replica = { hasArchive: true, archiveStallError };
+  const response = new Promise((resolve) =>
+    time.after(DEADLINE_MS - 1, () => resolve("response"))
+  );
+  const result = failIfArchiveStalls(
+    { replica, clock: time, scheduler: time },
+    { deadlineMs: DEADLINE_MS },
+    { response, ...request },
+  );
+  return time.settled(result.catch((error) => error));
+}
+
+Deno.test("failIfArchiveStalls() lets a slow request finish if the archive responds", async () => {
+  const result = await runSlowRequest(undefined, { isRepeatable: "no" });
+  assert.equal(result, "response");
+});
+
+Deno.test("failIfArchiveStalls() reports not_done only if the request guarantees it", async () => {
+  const cases = [
+    [{ isRepeatable: "no" }, "outcome_unknown", "unknown"],
+    [{ isRepeatable: "yes" }, "unavailable", "unknown"],
+    [
+      { isRepeatable: "no", abandon: () => "not_done" },
+      "unavailable",
+      "not_done",
+    ],
+  ];
+  for (const [request, code, outcome] of cases) {
+    const error = await runSlowRequest(STALL, request);
+    assert.match(error.message, /archive s3:\/\/logs/);
+    assert.deepEqual([error.code, error.outcome], [code, outcome]);
+  }
+});
+
+Deno.test("archiveTimeoutError() keeps a client from retrying just before its deadline", async () => {
+  const time = new VirtualTime();
+  const env = { clock: time, scheduler: time, random: { nextU32: () => 1 } };
+  const retry = new RetryState(env, 500);
+  await assert.rejects(time.settled(retry.backOff(STALL)), STALL);
+});

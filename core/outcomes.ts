@@ -55,9 +55,6 @@ export function isRetriable(
   if (sender === "node" && `${details["kind"]}`.startsWith("feature_")) {
     return false;
   }
-  // An outage of the archive outlasts most deadlines. If a node retried until then,
-  // its response would race with the caller's timeout, which names no cause.
-  if (sender === "node" && details["kind"] === "archive") return false;
   return RETRIED_BY[code]?.includes(sender) ?? false;
 }
 

@@ -29,6 +29,11 @@ const BACKOFF: Backoff = { initialMs: 5, maxMs: 50, jitterFraction: 0.5 };
  */
 const LEADERLESS_MAX_MS = 1_000;
 /**
+ * How long before the deadline a failed read of the archive is no longer retried. A later
+ * response would race with the caller's timeout, which names no cause.
+ */
+const ARCHIVE_MARGIN_MS = 1_000;
+/**
  * The kinds of errors with which TLS to a running leader fails. No election ends them,
  * so they are retried only for `LEADERLESS_MAX_MS`.
  */
@@ -124,8 +129,11 @@ export class RetryState {
   async #backOff(error: ProglogError): Promise<void> {
     const { clock, random, scheduler } = this.#environment;
     const delayMs = backoffMs(this.#attemptCount++, random, BACKOFF);
+    const marginMs = error.details["kind"] === "archive"
+      ? ARCHIVE_MARGIN_MS
+      : 0;
     const mustGiveUp = this.#signal.aborted ||
-      clock.monotonicMs() + delayMs >= this.deadlineMs;
+      clock.monotonicMs() + delayMs + marginMs >= this.deadlineMs;
     if (mustGiveUp) throw this.#finalError(error);
     await sleep(scheduler, delayMs);
   }

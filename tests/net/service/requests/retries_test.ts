@@ -35,11 +35,11 @@ Deno.test("RetryState waits until the deadline for the successor of a leader tha
   assert.equal((await failToConnect("refused")).seconds, 10);
 });
 
-Deno.test("RetryState returns a failure of the archive at once, so that the deadline cannot hide it", async () => {
+Deno.test("RetryState retries a failure of the archive, but returns it before the deadline can hide it", async () => {
   const { error, seconds } = await failToConnect("archive");
   assert.deepEqual([error.details.kind, error.outcome], [
     "archive",
     "not_done",
   ]);
-  assert.equal(seconds, 0);
+  assert.equal(seconds, 9);
 });

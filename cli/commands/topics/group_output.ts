@@ -393,10 +393,11 @@ export function groupSummaryToJson(
  * the first open job of its log ends. Later jobs, and jobs that have returned from its
  * store, may have ended since then. With open jobs, the time is therefore shown only if
  * it is recent and there are workers. An older one would make a busy queue look idle.
- * A reset or a restore also sets the time, so without members it is labeled as a change.
+ * A reset or a restore also sets the time of a group, and a discard that of a queue, so
+ * without members it is labeled as a change. Only a commit sets the time of a cursor.
  */
 function formatActivity(
-  { kind, type, lag, activeMs, memberCount }: Reader,
+  { name, kind, type, lag, activeMs, memberCount }: Reader,
   nowMs: number,
 ): string {
   const age = formatAge(activeMs, nowMs);
@@ -405,6 +406,9 @@ function formatActivity(
     nowMs - activeMs <= MINUTE_MS;
   if (hasJobs && lag.records > 0 && !isBusy) return "unknown";
   if (activeMs === undefined || activeMs > nowMs + MINUTE_MS) return age;
-  if (memberCount === 0) return `changed ${age}`;
-  return hasJobs && nowMs - activeMs >= SECOND_MS ? `at most ${age}` : age;
+  // A cursor that holds the positions of a group has the times of that group.
+  if (kind === "cursor" && parseCursorName(name) === undefined) return age;
+  const isBound = hasJobs && nowMs - activeMs >= SECOND_MS;
+  const text = isBound ? `at most ${age}` : age;
+  return memberCount === 0 ? `changed ${text}` : text;
 }

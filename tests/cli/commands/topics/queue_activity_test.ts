@@ -11,18 +11,18 @@ Deno.test("groups does not report a queue as inactive while its first job is ope
     await expect("groups", /^mail .* unknown +-$/m);
     await expect("groups describe mail --kind queue", /^active +unknown$/m);
     await expect("queues discard mail 0 --yes", /0/);
-    await expect("groups", /^mail .* changed \d+ s ago +-$/m);
+    await expect("groups", /^mail .* changed (at most )?\d+ s ago +-$/m);
   }));
 
 Deno.test("formatGroupTable() shows the activity of a share group like that of a queue", () => {
-  const format = (records: number) => {
+  const format = (records: number, memberCount = 1) => {
     const lag = { records, ageMs: 0 };
     const topics = [{ topic: "mail", lag, uncommittedCount: 0 }];
     const group = {
       name: "a",
       type: "share",
       state: "Stable",
-      memberCount: 1,
+      memberCount,
       activeMs: 1,
       lag,
       topics,
@@ -34,6 +34,7 @@ Deno.test("formatGroupTable() shows the activity of a share group like that of a
   };
   assert.match(format(1), / unknown +-$/);
   assert.match(format(0), / at most 5 min ago +-$/);
+  assert.match(format(0, 0), / changed at most 5 min ago +-$/);
 });
 
 Deno.test("formatGroupTable() shows the recent activity of a queue whose workers have a backlog", () => {
@@ -54,14 +55,22 @@ Deno.test("formatGroupTable() shows the recent activity of a queue whose workers
   assert.match(format(600_001), / unknown +-$/);
 });
 
-Deno.test("groups does not present the reset of a position as the activity of its reader", () =>
+Deno.test("groups does not present the reset of a group as its activity", () =>
   withSecureCluster(async ({ expect }) => {
+    await expect("topics create orders", /created/);
+    await expect("groups reset billing -t orders --to earliest", /billing/);
+    await expect("groups", /^billing .* orders .* changed \d+ s ago /m);
+  }));
+
+Deno.test("groups does not present the last commit of a cursor as its last change", () =>
+  withSecureCluster(async ({ expect, root }) => {
+    const readCommitTime = async (): Promise<number | undefined> =>
+      (await Array.fromAsync(root.cursors.list()))[0]!.committedMs;
     await expect("topics create orders", /created/);
     await expect("produce -t orders a b", /1/);
     await expect("consume -t orders --cursor billing -n 1", /a/);
-    await expect(
-      "groups reset billing --kind cursor -t orders --to earliest --yes",
-      /billing/,
-    );
-    await expect("groups", /^billing .* orders .* changed \d+ s ago /m);
+    const committedMs = await readCommitTime();
+    await expect("groups reset billing --kind cursor --to earliest", /moved/);
+    assert.equal(await readCommitTime(), committedMs);
+    await expect("groups", /^billing .* orders .* \d+ s +\d+ s ago +-$/m);
   }));

@@ -248,9 +248,9 @@ function planToJson(plan: Plan) {
 
 /** Formats a plan as lines of text. */
 export function formatPlan(plan: Plan, style: PlanStyle = {}): string[] {
-  const { change, done, remarks, voters, records, bytes } = plan;
+  const { remarks, voters, records, bytes } = plan;
   return [
-    done ? toPastTense(change) : `would ${change}`,
+    formatHeadline(plan),
     ...remarks,
     ...(voters === undefined ? [] : [
       `before  ${formatVoters(voters.before)}`,
@@ -263,6 +263,26 @@ export function formatPlan(plan: Plan, style: PlanStyle = {}): string[] {
     ]),
     ...formatCursorChanges(plan, style),
   ];
+}
+
+/** Returns the first line of a plan, which does not claim a deletion or a move that it lacks. */
+function formatHeadline(plan: Plan): string {
+  const { done, records, refusal } = plan;
+  if (plan.change.startsWith("move ") && !refusal && keepsPositions(plan)) {
+    return `${done ? "did" : "would"} not need to ${plan.change}`;
+  }
+  const change = records === 0
+    ? plan.change.replace(/^delete the records /, "delete no records ")
+    : plan.change;
+  return done ? toPastTense(change) : `would ${change}`;
+}
+
+/** Reports whether a plan lists all its readers, and none of them skips or repeats anything. */
+function keepsPositions({ cursors, cursorCount }: Plan): boolean {
+  return cursorCount > 0 && cursors.length === cursorCount &&
+    cursors.every(({ fromOffset, toOffset, skipped, repeated }) =>
+      fromOffset === toOffset && skipped === 0 && repeated === 0
+    );
 }
 
 /** Returns the words before the count of a plan's records. New limits take effect only later. */

@@ -125,7 +125,7 @@ export function drainCommand(): AnyCommand {
           printEscaped(line)
         );
       }
-      printEscaped(`${nodeName} is ${end ? "no longer drained" : "drained"}`);
+      printEscaped(`${nodeName} is ${end ? "not drained" : "drained"}`);
       const warning = describeMajorityLoss(plan, nodeName);
       if (warning !== undefined) printEscaped(warning);
       for (const remark of plan.remarks) printNotice(remark);

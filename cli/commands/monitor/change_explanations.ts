@@ -64,8 +64,8 @@ const SETTING_CHANGES: Readonly<Record<string, Describer>> = {
     describeRetention(fields, readTopicLimits(fields)),
   "Transactions.AbortTransaction": ({ id }) =>
     `an abort ran on transaction ${id}`,
-  "Queues.PauseQueue": (fields) => `${describeQueue(fields)} was paused`,
-  "Queues.ResumeQueue": (fields) => `${describeQueue(fields)} was resumed`,
+  "Queues.PauseQueue": (fields) => describePause(fields, "paused"),
+  "Queues.ResumeQueue": (fields) => describePause(fields, "resumed"),
 };
 
 /** The values that a request gives the retention limits. It keeps an undefined one. */
@@ -244,6 +244,15 @@ export function explainSettingChanges(
   events: readonly TimelineEvent[],
 ): Explanation[] {
   return explainCalls(events, SETTING_CHANGES);
+}
+
+/** Describes a pause or a resumption, unless it changed no queue. Agents of 0.8.0 log no count. */
+function describePause(
+  fields: Fields,
+  effect: "paused" | "resumed",
+): string | undefined {
+  if (fields["changed"] === 0) return undefined;
+  return `${describeQueue(fields)} was ${effect}`;
 }
 
 /** Describes a change of retention with the keys of topic settings, if a limit was set. */

@@ -113,6 +113,8 @@ export function queueOperations(dispatcher: Dispatcher): QueueOperations {
       method: kind === "pause" ? method.pauseQueue : method.resumeQueue,
       isRepeatable: "yes",
       isAudited: always,
+      // A request also succeeds if its queues already have the requested state.
+      toAuditResult: ({ changed }) => ({ changed }),
       authorize: (call, { log, topic }) =>
         authorizeRead(node, topic || log, call),
       execute: (raftGroup, call, request) =>

@@ -75,8 +75,8 @@ Deno.test("gossip keys use - reads the key from stdin", () =>
     assert.match(line ?? "", /encrypts on 1$/);
   }));
 
-Deno.test("members shows a lower bound, and drain --end claims only the end of the drain", () =>
+Deno.test("members shows a lower bound, and drain --end does not imply that the node was drained", () =>
   withSecureCluster(async ({ expect }) => {
     await expect("cluster members", /alive( for at least [1-9].*)?$/m);
-    await expect("cluster drain --end", / is no longer drained$/m);
+    await expect("cluster drain --end", / is not drained$/m);
   }));

@@ -1,0 +1,42 @@
+/** Tests that a repeated command does not claim an effect that it did not have. */
+import assert from "node:assert/strict";
+import { withSecureCluster } from "../../support/secure_cluster.ts";
+
+Deno.test("topics trim says that it deleted records only if it did", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("topics create t", /created/);
+    await expect("produce -t t a b", /1/);
+    for (const before of ["1", "latest"]) {
+      const trim = `topics trim t --before ${before}`;
+      await expect(trim, /^deleted the records of topic t/);
+      await expect(trim, /^deleted no records of topic t/);
+      await expect(`${trim} --dry-run`, /^would delete no records of topic t/);
+      await expect(`${trim} --json`, /"change": ?"delete the records of/);
+    }
+  }));
+
+Deno.test("groups reset says that it moved a cursor or a queue only if it did", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("topics create t", /created/);
+    await expect("queues set t", /t/);
+    await expect("produce -t t a b", /1/);
+    await expect("consume -t t --cursor c -n 1", /a/);
+    for (const [kind, name] of [["cursor", "c"], ["queue", "t"]]) {
+      const reset = `groups reset ${name} --kind ${kind} --to latest`;
+      await expect(reset, /^moved /);
+      await expect(reset, /^did not need to move /);
+      await expect(`${reset} --dry-run`, /^would not need to move /);
+    }
+  }));
+
+Deno.test("doctor history omits a pause or a resumption that changed no queue", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("queues set mail", /mail/);
+    await expect("queues resume mail", /is not paused/);
+    await expect("queues pause mail", /^paused/);
+    await expect("queues pause mail", /already paused/);
+    const history = await expect("doctor history", /because root/);
+    assert.deepEqual(history.match(/queue mail was \w+/g), [
+      "queue mail was paused",
+    ]);
+  }));

@@ -50,7 +50,11 @@ import {
   readClientOptions,
 } from "../../options/options.ts";
 import { printNotice, toPlainJson, toSafeJson } from "../../terminal/output.ts";
-import type { ProglogClient, QueueInfo } from "../../../net/client/mod.ts";
+import type {
+  LogInfo,
+  ProglogClient,
+  QueueInfo,
+} from "../../../net/client/mod.ts";
 import {
   formatCount,
   formatQueueTable,
@@ -71,7 +75,11 @@ import { formatFaultTolerance } from "../../text/units.ts";
 import { type Line, printLines, wrapLine } from "../../terminal/lines.ts";
 import { findClusterStorage } from "./storage_findings.ts";
 import { watch } from "./watch.ts";
-import { formatTopicTable, type TopicRow } from "../topics/topic_output.ts";
+import {
+  formatTopicTable,
+  type TopicRow,
+  type View,
+} from "../topics/topic_output.ts";
 import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
 import { lacksTopics } from "../../shared/partitions.ts";
 
@@ -164,23 +172,24 @@ async function renderStatus(
       remedy: "Try `proglog topics` and `proglog queues`",
     });
   }
-  const { logs = listReportedLogs(snapshot), queues = [] } = value ?? {};
+  const { logs: topicLogs, queues = [] } = value ?? {};
+  const logs = topicLogs?.slice(0, ROWS_MAX + 1) ?? listReportedLogs(snapshot);
   findings.push(...(await judgeQueues(queues, snapshot, options)).stuck);
   // The logs in a node's status stand for the whole store, so they are not topics.
   const topics = value && (value.topics ?? logs.map(toTopicRow));
   const notice = await findPermissionNotice(snapshot, options);
-  const view = { snapshot, logs, topics, queues, findings, notice };
+  const view = { snapshot, logs, topics, topicLogs, queues, findings, notice };
   if (!json) return formatOverview(view, rows);
   const isWatching = rows !== Infinity;
   if (notice !== undefined && !isWatching) printNotice(notice);
   return [{ text: toSafeJson(clusterToJson(view)) }];
 }
 
-/** Returns up to `ROWS_MAX + 1` logs in name order. */
-async function fetchLogs(client: ProglogClient): Promise<LogRow[]> {
-  const rows: LogRow[] = [];
+/** Returns up to `LOGS_MAX` logs in name order. */
+async function fetchLogs(client: ProglogClient): Promise<LogInfo[]> {
+  const rows: LogInfo[] = [];
   for await (const log of client.logs.list()) {
-    if (rows.push(log) > ROWS_MAX) break;
+    if (rows.push(log) === LOGS_MAX) break;
   }
   return rows;
 }
@@ -250,6 +259,8 @@ interface ClusterView {
    * if no leader has listed them.
    */
   readonly topics: readonly TopicRow[] | undefined;
+  /** The first logs of those topics, if a leader has listed them. */
+  readonly topicLogs: readonly LogInfo[] | undefined;
   readonly queues: readonly QueueInfo[];
   readonly findings: readonly Finding[];
   /** Says what the user's permissions have excluded from the check, if anything. */
@@ -261,7 +272,7 @@ interface ClusterView {
  * problems.
  */
 function formatOverview(view: ClusterView, rows: number): Line[] {
-  const { snapshot, topics, queues, findings, notice } = view;
+  const { snapshot, topics, topicLogs, queues, findings, notice } = view;
   const nowMs = getClusterTimeMs(snapshot.nodes, Date.now());
   const width = outputWidth();
   const queueSection = formatQueueSection(queues, width);
@@ -302,7 +313,7 @@ function formatOverview(view: ClusterView, rows: number): Line[] {
       color: snapshot.nodes[n]?.status === undefined ? "red" : undefined,
     })),
     { text: "" },
-    ...formatTopicSection(topics, { topicsMax, nowMs, width }),
+    ...formatTopicSection(topics, { topicsMax, nowMs, width, logs: topicLogs }),
     ...queueSection,
     ...(findings.length > 0 ? [{ text: "" }] : []),
     ...findings.flatMap((finding) => wrapLine(formatFinding(finding), width)),
@@ -312,7 +323,7 @@ function formatOverview(view: ClusterView, rows: number): Line[] {
 /** Formats a table of the first `topicsMax` topics, or the reason why there is none. */
 function formatTopicSection(
   topics: ClusterView["topics"],
-  { topicsMax, ...view }: Record<"topicsMax" | "nowMs" | "width", number>,
+  { topicsMax, ...view }: View & { readonly topicsMax: number },
 ): Line[] {
   if (topics === undefined) return [{ text: UNKNOWN_TOPICS, color: "dim" }];
   // The default topic always exists, so the caller's permissions have hidden it.
@@ -375,6 +386,8 @@ const OPTIONAL_NODE_COLUMNS = ["CERT", "RPC", "UP", "DISK FREE", "LAG"];
 const FIXED_ROWS = 10;
 /** Maximum number of topics or logs shown, so that the overview fits on one screen. */
 const ROWS_MAX = 10;
+/** Maximum number of logs that are read to describe the listed topics. */
+const LOGS_MAX = 100;
 const NO_VISIBLE_TOPICS = "topics are not shown: you have no permission on any";
 const UNKNOWN_TOPICS = "topics and queues are unknown until a leader responds";
 const QUEUES_MAX = 5;

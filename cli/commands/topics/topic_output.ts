@@ -4,6 +4,7 @@ import {
   countWithheld,
   toLogEnds,
 } from "../../../core/cluster/logs/log_ends.ts";
+import { findCopyEvent } from "../../../core/cluster/logs/restore_origin.ts";
 import { formatSize } from "../../../core/text/units.ts";
 import type {
   LogInfo,
@@ -21,6 +22,8 @@ import { formatConfigValue, isCompacted } from "./topic_settings.ts";
 export interface View {
   readonly nowMs: number;
   readonly width: number;
+  /** The known logs of the topics. They show whether a restore or a copy wrote a last record. */
+  readonly logs?: readonly LogInfo[] | undefined;
 }
 
 /** A topic with the labels of its first partition. */
@@ -35,9 +38,10 @@ export type TopicRow = Omit<TopicInfo, "id" | "partitions">;
 /** Formats topics as a table with one row for each. */
 export function formatTopicTable(
   topics: readonly TopicRow[],
-  { nowMs, width }: View,
+  { nowMs, width, logs = [] }: View,
 ): string[] {
   if (topics.length === 0) return ["no topics"];
+  const logsByTopic = Map.groupBy(logs, ({ name, topic }) => topic || name);
   const hasHidden = topics.some(({ hiddenBytes }) => hiddenBytes > 0);
   const ifHidden = (cell: string): string[] => hasHidden ? [cell] : [];
   return formatTable([
@@ -55,7 +59,7 @@ export function formatTopicTable(
       formatCount(topic, topic.recordCount),
       formatSize(topic.sizeBytes),
       ...ifHidden(formatSize(topic.hiddenBytes)),
-      formatAge(topic.appendedMs, nowMs),
+      formatLastRecord(topic.appendedMs, logsByTopic.get(topic.name), nowMs),
     ]),
   ], { width, optional: ["LAST RECORD", "HIDDEN", "SIZE"] });
 }
@@ -63,8 +67,9 @@ export function formatTopicTable(
 /** Formats the totals, the configuration and the partitions of a topic. */
 export function formatTopicDetails(
   topic: TopicDetails,
-  { nowMs, width }: View,
+  { nowMs, width, logs = [] }: View,
 ): string[] {
+  const logsByName = Map.groupBy(logs, ({ name }) => name);
   const { name, partitionCount, recordCount, sizeBytes, hiddenBytes } = topic;
   const withheldCount = topic.partitions.reduce(
     (sum, partition) => sum + countWithheld(toLogEnds(partition)),
@@ -111,10 +116,36 @@ export function formatTopicDetails(
       `${partition.nextOffset}`,
       formatCount(topic, partition.nextOffset - partition.lowestOffset),
       formatSize(partition.sizeBytes),
-      formatAge(partition.appendedMs, nowMs),
+      formatLastRecord(
+        partition.appendedMs,
+        logsByName.get(partition.log),
+        nowMs,
+      ),
     ]),
   ], { width, optional: ["LAST RECORD", "SIZE"] });
   return [...summary, ...formatConfigs(topic), "", ...partitions];
+}
+
+/**
+ * Formats the age of the last record of `logs`, which was appended at `appendedMs`. A restore
+ * or a copy gives its records new append times, so the age is then labeled with that event.
+ */
+function formatLastRecord(
+  appendedMs: number | undefined,
+  logs: readonly LogInfo[] | undefined,
+  nowMs: number,
+): string {
+  const age = formatAge(appendedMs, nowMs);
+  const log = logs?.find((it) => it.appendedMs === appendedMs);
+  if (appendedMs === undefined || log === undefined) return age;
+  const record = {
+    offset: log.nextOffset - 1,
+    appendTimeMs: appendedMs,
+    // Every copied record has a timestamp, and a listing does not read records.
+    hasTimestamp: true,
+  };
+  const event = findCopyEvent(record, log, nowMs);
+  return event === undefined ? age : `${event} ${age}`;
 }
 
 /** Returns the row about a pause of retention, or about the restore that has set it. */

@@ -3,7 +3,7 @@ import { findIgnoredConfigs } from "../../../core/cluster/logs/ignored_configs.t
 import { PAUSE_LABEL } from "../../../core/cluster/logs/retention_pause.ts";
 import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
 import type {
-  Logs,
+  LogInfo,
   Mode,
   Plan,
   ProglogClient,
@@ -30,7 +30,8 @@ import {
 import { partitionOption } from "../../shared/topic_option.ts";
 import { formatScheduleIds } from "../../shared/schedule_ids.ts";
 import { withClient } from "../../shared/connection.ts";
-import { warnOfIncompleteRestores } from "../../shared/incomplete_restores.ts";
+import { listLogsIfPossible } from "../../shared/partitions.ts";
+import { describeIncompleteRestores } from "../../shared/restore_notices.ts";
 import {
   toViewPermission,
   warnIfFiltered,
@@ -107,16 +108,17 @@ function listCommand(): AnyCommand {
   }).argument("[prefix]", "list only topics whose names start with this", "");
   return addClientOptions(command).action(async (prefix: string, _, cmd) => {
     const options = readClientOptions(cmd);
-    const topics = await withClient(options, async (client) => {
-      const listed = await Array.fromAsync(client.topics.list({ prefix }));
-      await warnOfIncompleteRestores(client, { prefix });
-      return listed;
-    });
+    const { topics, logs } = await withClient(options, async (client) => ({
+      topics: await Array.fromAsync(client.topics.list({ prefix })),
+      logs: await listLogsIfPossible(client, prefix),
+    }));
+    for (const notice of describeIncompleteRestores(logs)) printNotice(notice);
     await warnIfFiltered(options, [toViewPermission("log", prefix)]);
     if (options.json) return printJson({ topics: topics.map(topicToJson) });
     const view = {
       nowMs: await readClusterTimeMs(options),
       width: outputWidth(),
+      logs,
     };
     formatTopicTable(topics, view).forEach(printEscaped);
   });
@@ -199,7 +201,8 @@ function describeCommand(): AnyCommand {
     await withClient(options, async ({ topics, logs }) => {
       const topic = await topics.describe(name, { partitions: true });
       const { labels } = await logs.describe(name);
-      const paused = await findPausedPartitions(logs, topic);
+      const logInfos = await Array.fromAsync(logs.list({ prefix: name }));
+      const paused = findPausedPartitions(logInfos, topic);
       if (options.json) {
         return printJson({
           ...topicToJson(topic),
@@ -211,6 +214,7 @@ function describeCommand(): AnyCommand {
       const view = {
         nowMs: await readClusterTimeMs(options),
         width: outputWidth(),
+        logs: logInfos,
       };
       formatTopicDetails({ ...topic, labels, paused }, view)
         .forEach(printEscaped);
@@ -219,12 +223,12 @@ function describeCommand(): AnyCommand {
 }
 
 /** Returns the partitions of a topic that `topics release` would release. */
-async function findPausedPartitions(
-  logs: Logs,
-  { name, partitions }: TopicInfo,
-): Promise<number[]> {
+function findPausedPartitions(
+  logs: readonly LogInfo[],
+  { partitions }: TopicInfo,
+): number[] {
   const pausedLogs = new Set<string>();
-  for await (const log of logs.list({ prefix: name })) {
+  for (const log of logs) {
     if (PAUSE_LABEL in log.labels) pausedLogs.add(log.name);
   }
   return partitions.filter(({ log }) => pausedLogs.has(log))

@@ -2,6 +2,7 @@
  * `proglog backup`: writes the logs, cursors and producers of a running cluster
  * to a file, or verifies such a file and lists its contents.
  */
+import { statSync } from "node:fs";
 import { formatSize } from "../../../core/text/units.ts";
 import {
   type AnyCommand,
@@ -38,6 +39,7 @@ import {
   outputWidth,
   writeStream,
 } from "../../../net/os/terminal.ts";
+import { getSystemCode } from "../../../net/os/system_error.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { isArchiveUrl } from "../../shared/archive_restore.ts";
 import { logListOption } from "../../shared/topic_option.ts";
@@ -314,10 +316,9 @@ export function verifyCommand(): AnyCommand {
     if (path === undefined) {
       return await verifyArchive(readClientOptions(cmd), { deep });
     }
-    checkIsNoUrl(
-      path,
-      "To check the cluster's archive, run the command without it",
-    );
+    const advice = "To check the cluster's archive, run the command without it";
+    checkIsNoUrl(path, advice);
+    checkIsNoDirectory(path, advice);
     using backup = await openBackup(path);
     const contents = await inspectBackup(backup.disk, backup.path);
     if (json) printJson(contentsToJson(contents));
@@ -333,8 +334,28 @@ function checkIsNoUrl(path: string, advice: string): void {
   if (!isArchiveUrl(path)) return;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot use ${path} as a backup file: it is the URL of an archive. ${advice}`,
+    `Cannot use ${path} as a backup file: it is a URL, not a path. ${advice}`,
   );
+}
+
+/** Throws `invalid_argument` with the advice if the path of a backup file is a directory. */
+export function checkIsNoDirectory(path: string, advice: string): void {
+  if (path === STDIO_PATH || !isDirectory(path)) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot read the backup ${path}: it is a directory. ${advice}`,
+  );
+}
+
+/** Reports whether a path is a directory. It is false if the path cannot be examined. */
+function isDirectory(path: string): boolean {
+  try {
+    return statSync(path).isDirectory();
+  } catch (error) {
+    // Opening the file reports the same error with its remedy.
+    if (getSystemCode(error) !== "") return false;
+    throw error;
+  }
 }
 
 function contentsToJson({ head, logs, sections, fileBytes }: BackupContents) {

@@ -3,6 +3,7 @@
  * offsets and append times. With --topic, it restores selected topics of a file or an
  * archive into any running cluster. restore_archive.ts restores a whole archive.
  */
+import { resolve } from "node:path";
 import {
   addOptions,
   type AnyCommand,
@@ -63,7 +64,12 @@ import {
   formatRetention,
   type RetentionReport,
 } from "./retention_report.ts";
-import { type BackupInput, formatContents, openBackup } from "./backup.ts";
+import {
+  type BackupInput,
+  checkIsNoDirectory,
+  formatContents,
+  openBackup,
+} from "./backup.ts";
 import type { ArchiveSource } from "./restore_archive.ts";
 import { isArchiveRestore } from "../../shared/archive_restore.ts";
 import { previewLevelRaise, withClient } from "../../shared/connection.ts";
@@ -260,6 +266,7 @@ async function restore(
     );
   }
   const options = readClientOptions(cmd);
+  checkIsNoDirectory(file, `If it is an archive, use file://${resolve(file)}`);
   using backup = await openBackup(file);
   const { disk, path } = backup;
   const contents = await inspectBackup(disk, path);

@@ -91,7 +91,7 @@ Deno.test("the backup and restore commands", async (t) => {
         [path("log.yaml"), /not a proglog backup/],
         [path("missing"), /it does not exist/],
         [cluster.directory, /it is a directory/],
-        [`file://${cluster.directory}`, /URL of an archive.*without it/],
+        [`file://${cluster.directory}`, /a URL, not a path.*without it/],
         // An endless input must be rejected before it fills TMPDIR.
         ["/dev/zero", /not a proglog backup/],
       ] as const
@@ -101,6 +101,6 @@ Deno.test("the backup and restore commands", async (t) => {
       assert.match(err, message);
     }
     const taken = await cluster.run(["backup", `file://${cluster.directory}`]);
-    assert.match(taken.err, /URL of an archive.*backup enable/);
+    assert.match(taken.err, /a URL, not a path.*backup enable/);
   });
 });

@@ -1,0 +1,30 @@
+/** Tests the errors for a path that is given instead of a URL, and the reverse. */
+import { withSecureCluster } from "../../support/secure_cluster.ts";
+
+const FAILURE = { code: 1 };
+
+Deno.test("backup restore and verify explain a directory that is given as a backup file", () =>
+  withSecureCluster(async ({ expect, directory }) => {
+    await expect(
+      "backup restore $D --topic a=b",
+      new RegExp(`it is a directory\\. If .* use file://${directory}\\.$`, "m"),
+      FAILURE,
+    );
+    await expect(
+      "backup verify $D",
+      /it is a directory\. To check the cluster's archive, run the command without it/,
+      FAILURE,
+    );
+  }));
+
+Deno.test("backup commands do not call the URL of a file an archive", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("backup take $D/b", /records/);
+    for (const command of ["take", "verify"]) {
+      await expect(
+        `backup ${command} file://$D/b`,
+        /as a backup file: it is a URL, not a path\. /,
+        FAILURE,
+      );
+    }
+  }));

@@ -64,7 +64,9 @@ export async function readTimeline(
 
 /**
  * Replaces node IDs in log fields with names, except in fields ending in "_id".
- * A node logs a peer's ID until gossip supplies its name.
+ * A node logs a peer's ID until gossip supplies its name. A name that is logged with
+ * its ID is replaced too, because a node that replays old entries logs former names,
+ * such as the placeholder of a restore.
  */
 export function replaceIdsWithNames(
   fields: Readonly<Record<string, unknown>>,
@@ -73,7 +75,9 @@ export function replaceIdsWithNames(
   return Object.fromEntries(
     Object.entries(fields).map(([field, value]) => [
       field,
-      field.endsWith("_id") ? value : names.get(value) ?? value,
+      field.endsWith("_id")
+        ? value
+        : names.get(fields[`${field}_id`]) ?? names.get(value) ?? value,
     ]),
   );
 }

@@ -15,6 +15,15 @@ Deno.test("replaceIdsWithNames() replaces node IDs with names, except in ID fiel
   });
 });
 
+Deno.test("replaceIdsWithNames() replaces a former name that is logged with its ID", () => {
+  const fields = { leader: "restored", leader_id: "3f78" };
+  assert.deepEqual(replaceIdsWithNames(fields, new Map([["3f78", "a"]])), {
+    leader: "a",
+    leader_id: "3f78",
+  });
+  assert.deepEqual(replaceIdsWithNames(fields, new Map()), fields);
+});
+
 Deno.test("describeCoverage() names the nodes whose requests may be missing", () => {
   const events = [[0, "a"], [1_000, "b"], [60_000, "c"]].map((
     [timeMs, node],

@@ -243,11 +243,25 @@ async function trimAllServers(
     for (const server of trimmed) printLine(formatResult(server));
   }
   if (failedIds.length === 0) return;
-  throw new ProglogError(
+  throw unconfirmedTrimError(failedIds, { isCommitted: plan !== undefined });
+}
+
+/**
+ * Returns the error for the servers that have not confirmed a trim. A committed trim
+ * has deleted the records regardless, and these servers apply it when they catch up.
+ */
+export function unconfirmedTrimError(
+  failedIds: readonly string[],
+  { isCommitted }: { readonly isCommitted: boolean },
+): ProglogError {
+  const state = isCommitted ? "committed, but not confirmed" : "not confirmed";
+  const subject = failedIds.length === 1 ? "it is" : "they are";
+  return new ProglogError(
     "unavailable",
-    `The trim is not confirmed on ${
+    `The trim is ${state} on ${
       failedIds.join(", ")
-    }: run the command again when they are reachable`,
+    }: run the command again when ${subject} reachable`,
+    { details: { unreachable_node: failedIds[0]! } },
   );
 }
 

@@ -9,6 +9,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
+import { warnOfWrongAges } from "../../shared/cluster_time.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   toViewPermission,
@@ -52,8 +53,9 @@ function listCommand(): AnyCommand {
       ({ transactions }) => Array.fromAsync(transactions.list()),
     );
     await warnIfFiltered(options, [toViewPermission("transaction")]);
-    if (options.json) printJson({ transactions: open.map(toJson) });
-    else formatTransactions(open).forEach(printLine);
+    if (options.json) return printJson({ transactions: open.map(toJson) });
+    await warnOfWrongAges(options, open.map(({ ageMs }) => ageMs));
+    formatTransactions(open).forEach(printLine);
   });
 }
 

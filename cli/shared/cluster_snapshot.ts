@@ -547,7 +547,7 @@ export function findReachableNode(
   if (node === undefined) {
     throw new ProglogError(
       "not_found",
-      `There is no node "${nameOrId}" in the cluster`,
+      `There is no node with the name or ID "${nameOrId}" in the cluster`,
     );
   }
   const { name, address, status } = node;

@@ -373,6 +373,8 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
   "backup enable conflict":
     'To move to another archive, see "Move an archive" in docs/reference/disaster_recovery.md',
   "topics not_found": "List the topics with `proglog topics`",
+  // The existing topic may be the one that is renamed.
+  "topics rename already_exists": "Choose another name",
   "work fenced":
     "If the queue was deleted, a new worker creates it again and repeats all jobs in the topic, also finished and canceled ones. `proglog doctor history` shows the deletion, and the runbook says how to restore a queue",
   "transact fenced":

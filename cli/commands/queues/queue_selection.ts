@@ -1,4 +1,5 @@
 /** The arguments and options that select the queues of a `proglog queues` subcommand. */
+import { DEAD_LETTER_LOG_SUFFIX } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { CommandWith, OptionsOf } from "../../options/commander.ts";
@@ -137,7 +138,13 @@ export async function resolveQueues(
   }
   const permissions = toReaderPermissions(["queue"], name);
   const qualifier = await qualifyIfFiltered(client, permissions);
-  throw new ProglogError("not_found", `${subject} has no queue${qualifier}`);
+  const advice = name.endsWith(DEAD_LETTER_LOG_SUFFIX)
+    ? `. To select the dead jobs that it holds, name their own topic, without "${DEAD_LETTER_LOG_SUFFIX}"`
+    : "";
+  throw new ProglogError(
+    "not_found",
+    `${subject} has no queue${qualifier}${advice}`,
+  );
 }
 
 /**

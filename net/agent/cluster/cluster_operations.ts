@@ -314,7 +314,7 @@ function findMember(
     case "unknown":
       throw new ProglogError(
         "not_found",
-        `There is no node "${idOrName}" in the cluster`,
+        `There is no node with the name or ID "${idOrName}" in the cluster`,
       );
     case "ambiguous":
       throw invalidArgumentError(

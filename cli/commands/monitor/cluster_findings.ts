@@ -74,9 +74,12 @@ export function findProblems(
     })),
     ...checkPossibleLoss(snapshot),
     ...checkPin(snapshot),
-    ...nodes.flatMap((node) =>
-      checkVersion(node, snapshot) ?? checkNode(node, snapshot, clusterTimeMs)
-    ),
+    ...nodes.flatMap((node) => {
+      const versionFinding = checkVersion(node, snapshot);
+      if (versionFinding !== undefined) return [versionFinding];
+      const findings = checkNode(node, snapshot, clusterTimeMs);
+      return wrongClocks.has(node) ? findings.map(qualifyAge) : findings;
+    }),
     ...checkStorage(snapshot, nowMs),
     ...findSettingDifferences(snapshot.nodes).map((difference): Finding => ({
       severity: "care",
@@ -96,6 +99,16 @@ export function findProblems(
   return findings.sort((a, b) =>
     Number(a.severity !== "down") - Number(b.severity !== "down")
   );
+}
+
+/**
+ * Adds a caveat to a finding about a transaction, whose age a node with a wrong clock has
+ * measured. The finding stays, because the transaction may be stuck as well.
+ */
+function qualifyAge(finding: Finding): Finding {
+  if (finding.transaction === undefined) return finding;
+  const caveat = "its age may be wrong, because the node's clock is wrong";
+  return { ...finding, problem: `${finding.problem}; ${caveat}` };
 }
 
 /**

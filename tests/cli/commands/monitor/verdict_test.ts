@@ -273,6 +273,15 @@ Deno.test("findProblems() rounds the error of a clock to the nearest unit", () =
   }
 });
 
+Deno.test("findProblems() qualifies the age of a transaction that a wrong clock has measured", () => {
+  const oldestTransaction = { id: "import", ageMs: BigInt(DAY_MS) };
+  const describe = (leader: object, follower: object): string =>
+    judge({ ...leader, oldestTransaction }, follower, clock(0)).findings
+      .find(({ transaction }) => transaction === "import")!.problem;
+  assert.match(describe(clock(DAY_MS), clock(0)), /for 24 h.*age may be wrong/);
+  assert.doesNotMatch(describe(clock(0), clock(DAY_MS)), /may be wrong/);
+});
+
 Deno.test("a drain warns of the other nodes that would do harm as the leader", () => {
   const { cluster } = judge(clock(0), FOLLOWER, clock(DAY_MS, DAY_MS));
   const warnings = describeUnfitSuccessors(cluster, "a", NOW_MS);

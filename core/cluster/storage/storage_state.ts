@@ -254,7 +254,7 @@ export class StorageState implements ReplicatedState {
       case "archive":
         // The endpoint and region may change, because the objects stay the same.
         if (![command.address.url, ""].includes(this.#archive.url)) {
-          return `Cannot change the archive: the cluster's packs are in ${this.#archive.url}`;
+          return `Cannot change the archive: the cluster already uses ${this.#archive.url}`;
         }
         this.#archive = command.address;
         return undefined;

@@ -121,7 +121,7 @@ async function checkAccess(
   if (currentUrl !== archive.url) {
     throw new ProglogError(
       "conflict",
-      `Cannot change the archive: the cluster's packs are in ${currentUrl}`,
+      `Cannot change the archive: the cluster already uses ${currentUrl}`,
     );
   }
   const members = node.raftStatus(DEFAULT_LOG)?.configuration.members ?? [];

@@ -1,4 +1,4 @@
-/** Tests the errors for a path that is given instead of a URL, and the reverse. */
+/** Tests the errors for a wrong path or URL of an archive or a backup file. */
 import { withSecureCluster } from "../../support/secure_cluster.ts";
 
 const FAILURE = { code: 1 };
@@ -13,6 +13,17 @@ Deno.test("backup restore and verify explain a directory that is given as a back
     await expect(
       "backup verify $D",
       /it is a directory\. To check the cluster's archive, run the command without it/,
+      FAILURE,
+    );
+  }));
+
+Deno.test("backup enable does not claim packs when it rejects another archive", () =>
+  withSecureCluster(async ({ expect, directory }) => {
+    for (const name of ["a", "b"]) Deno.mkdirSync(`${directory}/${name}`);
+    await expect("backup enable --archive file://$D/a", /the archive is/);
+    await expect(
+      "backup enable --archive file://$D/b",
+      /Cannot change the archive: the cluster already uses file:.*\/a\./,
       FAILURE,
     );
   }));

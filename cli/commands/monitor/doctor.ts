@@ -72,6 +72,9 @@ import {
 const INCIDENT_AGE_MAX_MS = 3_600_000;
 const INCIDENTS_MAX = 5;
 
+/** The kinds of incidents that a report lists. */
+type IncidentScope = "all" | "deletions";
+
 /** The result of the checks that need the cluster. */
 interface ClusterReport {
   readonly isReachable: boolean;
@@ -81,6 +84,8 @@ interface ClusterReport {
   readonly isPartial?: boolean;
   /** The most recent incidents; only deletions of topics if the cluster is healthy. */
   readonly incidents: readonly Explanation[];
+  /** The kinds of incidents that were selected. */
+  readonly incidentScope?: IncidentScope;
 }
 
 /** Creates the `proglog doctor` command. */
@@ -226,6 +231,10 @@ async function checkCluster(
       ...await listAccessNotices(snapshot, options),
     ].map((observation) => ({ observation, isNotice: true }));
     const grpcDiagnoses = await checkStockGrpcClient(options);
+    const incidentScope =
+      findings.length > 0 || hasWaitingClients(snapshot.nodes)
+        ? "all"
+        : "deletions";
     return {
       isReachable: true,
       isPartial: permissionNotice !== undefined,
@@ -242,13 +251,8 @@ async function checkCluster(
         ...await checkHiddenSpace(snapshot, options),
         ...notices,
       ],
-      incidents: await listIncidents(
-        snapshot,
-        options,
-        findings.length > 0 || hasWaitingClients(snapshot.nodes)
-          ? "all"
-          : "deletions",
-      ),
+      incidents: await listIncidents(snapshot, options, incidentScope),
+      incidentScope,
     };
   } catch (error) {
     if (!isProglogError(error)) throw error;
@@ -276,7 +280,7 @@ function findRemedy(error: ProglogError): string {
 async function listIncidents(
   snapshot: ClusterSnapshot,
   options: ClientOptions,
-  scope: "all" | "deletions",
+  scope: IncidentScope,
 ): Promise<Explanation[]> {
   try {
     const timeline = await readTimeline(snapshot, options);
@@ -346,7 +350,7 @@ function isOk({ remedy, isNotice = false }: Diagnosis): boolean {
 
 /** Formats the problems, the notices, the recent incidents, and then the passed checks. */
 function formatReport(
-  { diagnoses, incidents, isPartial }: ClusterReport,
+  { diagnoses, incidents, incidentScope, isPartial }: ClusterReport,
   localDiagnoses: readonly Diagnosis[],
 ): Line[] {
   const all = [...diagnoses, ...localDiagnoses];
@@ -366,8 +370,9 @@ function formatReport(
     notices.flatMap(formatDiagnosis),
     incidents.length === 0 ? [] : [
       {
-        text:
-          "recent incidents; `proglog doctor history` shows all, with evidence:",
+        text: incidentScope === "deletions"
+          ? "recent deletions; `proglog doctor history` also shows elections and other incidents:"
+          : "recent incidents; `proglog doctor history` shows all, with evidence:",
       },
       ...incidents.flatMap((incident) =>
         formatExplanation({ ...incident, evidence: [] })

@@ -224,6 +224,9 @@ export function removeCommand(): AnyCommand {
         cmd,
         (client, mode) => client.removeNode({ node, mode, living }),
       );
+      printNotice(
+        "a removed node joins again if its agent reaches the cluster, so disable its service",
+      );
     });
 }
 

@@ -116,3 +116,14 @@ export function formatHiddenBytes(
   const sizeBytes = Number(hiddenBytes ?? 0);
   return sizeBytes > 0 ? ` + ${formatBytes(sizeBytes)} hidden` : "";
 }
+
+/** Formats the number of records between two offsets. With gaps, it is an upper bound. */
+export function formatRecordsInRange(
+  { lowestOffset, nextOffset }: Readonly<
+    Record<"lowestOffset" | "nextOffset", string>
+  >,
+  { mayHaveGaps }: { readonly mayHaveGaps: boolean },
+): string {
+  const count = Number(nextOffset) - Number(lowestOffset);
+  return `${mayHaveGaps && count > 0 ? "≤ " : ""}${formatCount(count)}`;
+}

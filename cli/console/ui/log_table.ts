@@ -21,6 +21,7 @@ import {
   formatBytes,
   formatCount,
   formatHiddenBytes,
+  formatRecordsInRange,
   formatShortCount,
   pluralize,
 } from "./format.ts";
@@ -160,6 +161,7 @@ function LogRow({ log, rates, defaults }: RowProps) {
     ? name
     : describePartition(toPartition(log));
   const rate = rates.at(-1);
+  const mayHaveGaps = Boolean(log.settings?.compaction);
   return html`
     <tr>
       <td
@@ -168,9 +170,7 @@ function LogRow({ log, rates, defaults }: RowProps) {
       <td class="number wide">${topic === undefined || isMerged
         ? formatCount(partitionCount)
         : "–"}</td>
-      <td class="number wide">${formatCount(
-        Number(log.nextOffset) - Number(log.lowestOffset),
-      )}</td>
+      <td class="number wide">${formatRecordsInRange(log, { mayHaveGaps })}</td>
       <td class="number">${rate === undefined
         ? "–"
         : formatShortCount(rate)}</td>

@@ -6,6 +6,7 @@ import {
   formatBytes,
   formatCount,
   formatHiddenBytes,
+  formatRecordsInRange,
   pluralize,
 } from "./format.ts";
 import { GroupTable } from "./groups_view.ts";
@@ -109,10 +110,14 @@ function isCompacted({ log }: TopicState): boolean {
   return log.settings?.compaction?.enabled === true;
 }
 
+/** Reports whether some offsets of a topic may have no record. */
+function hasGaps(state: TopicState): boolean {
+  return state.topic.mayHaveGaps || isCompacted(state);
+}
+
 function describeTopic(state: TopicState, defaults: Props["defaults"]): string {
   const { partitionCount, recordCount, sizeBytes } = state.topic;
-  const hasGaps = state.topic.mayHaveGaps || isCompacted(state);
-  const bound = hasGaps && recordCount !== "0" ? "up to " : "";
+  const bound = hasGaps(state) && recordCount !== "0" ? "up to " : "";
   const totals = [
     pluralize(partitionCount, "partition"),
     bound + pluralize(Number(recordCount), "record"),
@@ -140,7 +145,7 @@ function renderTab(state: TopicState, options: TabOptions) {
       return renderTable({
         label: "Partitions",
         noun: "partition",
-        columns: createPartitionColumns(name),
+        columns: createPartitionColumns(name, { mayHaveGaps: hasGaps(state) }),
         items: partitions,
         getKey: ({ partition }) => partition,
       });
@@ -157,16 +162,17 @@ function renderTab(state: TopicState, options: TabOptions) {
   }
 }
 
-function createPartitionColumns(topic: string): Column<Partition>[] {
+function createPartitionColumns(
+  topic: string,
+  options: { readonly mayHaveGaps: boolean },
+): Column<Partition>[] {
   const renderLink = ({ partition }: Partition) =>
     html`<a href=${
       formatPartitionLink(topic, partition)
     } aria-label="Partition ${partition}">${partition}</a>`;
-  const countRecords = ({ lowestOffset, nextOffset }: Partition) =>
-    formatCount(Number(nextOffset) - Number(lowestOffset));
   return [
     ["Partition", "", renderLink],
-    ["Records", "number", countRecords],
+    ["Records", "number", (item) => formatRecordsInRange(item, options)],
     ["Start", "number wide", (item) => formatCount(Number(item.lowestOffset))],
     ["End", "number wide", (item) => formatCount(Number(item.nextOffset))],
     ["Size", "number", (item) => formatBytes(Number(item.sizeBytes))],

@@ -2,6 +2,10 @@
  * Lists the logs that a caller may see. There can be 100,000 logs, and each
  * needs a policy check, so the scan yields to the event loop.
  */
+import {
+  COMPACTION_LABELS,
+  mayHaveGaps,
+} from "../../../core/cluster/logs/compaction_settings.ts";
 import { binarySearch } from "../../../core/collections/binary_search.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
@@ -175,13 +179,18 @@ function createPartitionMerger(
     if (partition > 0) return undefined;
     const total = { startOffset: 0, nextOffset: 0, sizeBytes: 0 };
     let appendedMs = 0;
+    let { labels } = log;
     for (const id of topic.logIds) {
       const state = logs.get(id)!;
       total.startOffset += state.startOffset;
       total.nextOffset += state.nextOffset;
       total.sizeBytes += state.sizeBytes;
       appendedMs = Math.max(appendedMs, state.appendedMs);
+      // The total is only an upper bound if any partition may have gaps.
+      if (mayHaveGaps(state) && !mayHaveGaps({ labels })) {
+        labels = new Map([...labels, [COMPACTION_LABELS.mode, "off"]]);
+      }
     }
-    return { ...log, ...total, appendedMs };
+    return { ...log, ...total, appendedMs, labels };
   };
 }

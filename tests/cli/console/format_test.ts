@@ -1,6 +1,10 @@
 /** Tests the console's links, and its formats for lists of partitions. */
 import assert from "node:assert/strict";
-import { compareNames, formatRanges } from "../../../cli/console/ui/format.ts";
+import {
+  compareNames,
+  formatRanges,
+  formatRecordsInRange,
+} from "../../../cli/console/ui/format.ts";
 import { formatGroupLink, parseRoute } from "../../../cli/console/ui/links.ts";
 
 Deno.test("formatRanges() merges consecutive numbers and counts those that it omits", () => {
@@ -26,4 +30,13 @@ Deno.test("parseRoute() returns the group of a link, whatever characters its ID 
     });
   }
   assert.equal(parseRoute("#groups/100%").path, "100%");
+});
+
+Deno.test("formatRecordsInRange() marks the count of a range with gaps as a bound", () => {
+  const format = (nextOffset: string, mayHaveGaps: boolean) =>
+    formatRecordsInRange({ lowestOffset: "2", nextOffset }, { mayHaveGaps });
+  assert.deepEqual(
+    [format("25", false), format("25", true), format("2", true)],
+    ["23", "≤ 23", "0"],
+  );
 });

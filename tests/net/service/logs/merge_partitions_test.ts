@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
-import { LogOrder } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
+import { LogOrder, Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import { toPeer } from "../access/cluster.ts";
 import { run, startCluster, withTopic } from "../access/operation.ts";
@@ -37,5 +37,11 @@ Deno.test("listLogs() merges the partitions of a topic unless the prefix exclude
     "orders-topic/1",
     2,
   ]]);
+  const labels = { "proglog.compact": "on" };
+  const alter = { name: "orders-topic/1", settings: { labels } };
+  await run(cluster, rpc(Logs.method.alter, alter));
+  const request = { prefix: "orders-topic", page: "", mergePartitions: true };
+  const page = await cluster.settled(logs.list(call, request));
+  assert.ok(page.logs[0].settings.compaction, "a later partition has gaps");
   await cluster.stop();
 });

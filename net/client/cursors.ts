@@ -88,6 +88,8 @@ export interface CursorInfo {
   readonly timeToLossMs: number | undefined;
   /** The number of records that were deleted before they were processed. */
   readonly lostRecords: number;
+  /** The subject that created the cursor, and owns it. Not set if it is unknown. */
+  readonly createdBy?: string;
 }
 
 /** A position in a log at which to place a cursor. */
@@ -144,6 +146,7 @@ export const CURSOR_INFO_FIELDS:
     "lagMinMs",
     "timeToLossMs",
     "lostRecords",
+    "createdBy",
     "fromOffset",
     "toOffset",
     "skipped",
@@ -386,5 +389,6 @@ function toCursorInfo(cursor: Cursor): CursorInfo {
     ...cursor.lagMinMs !== undefined && { lagMinMs: Number(cursor.lagMinMs) },
     timeToLossMs: timeToLossMs === undefined ? undefined : Number(timeToLossMs),
     lostRecords: Number(cursor.lostRecords),
+    ...cursor.createdBy && { createdBy: cursor.createdBy },
   };
 }

@@ -153,11 +153,12 @@ function toReader(cursors: readonly PlacedCursor[]): Reader {
   const holders = new Set(cursors.flatMap(({ holder }) => holder ?? []));
   const memberCount = queue?.workers ?? holders.size;
   const lag = sumLag(cursors);
+  const owners = new Set(cursors.flatMap(({ createdBy }) => createdBy ?? []));
   return {
     name,
     kind: queue ? "queue" : "cursor",
     state: describeState(cursors, memberCount),
-    owner: undefined,
+    owner: [...owners].join(",") || undefined,
     protocolType: "",
     protocol: "",
     memberCount,

@@ -8,10 +8,10 @@ Deno.test("groups does not report a queue as inactive while its first job is ope
     await expect("queues set mail", /mail/);
     await expect("produce -t mail stuck a", /0/);
     await expect("queues discard mail 1 --yes", /1/);
-    await expect("groups", /^mail .* unknown +-$/m);
+    await expect("groups", /^mail .* unknown +root$/m);
     await expect("groups describe mail --kind queue", /^active +unknown$/m);
     await expect("queues discard mail 0 --yes", /0/);
-    await expect("groups", /^mail .* changed (at most )?\d+ s ago +-$/m);
+    await expect("groups", /^mail .* changed (at most )?\d+ s ago +root$/m);
   }));
 
 Deno.test("formatGroupTable() shows the activity of a share group like that of a queue", () => {
@@ -72,5 +72,12 @@ Deno.test("groups does not present the last commit of a cursor as its last chang
     const committedMs = await readCommitTime();
     await expect("groups reset billing --kind cursor --to earliest", /moved/);
     assert.equal(await readCommitTime(), committedMs);
-    await expect("groups", /^billing .* orders .* \d+ s +\d+ s ago +-$/m);
+    await expect("groups", /^billing .* orders .* \d+ s +\d+ s ago +root$/m);
+  }));
+
+Deno.test("groups names the owner of a queue", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("queues set mail", /mail/);
+    await expect("groups", /^mail .* root$/m);
+    await expect("groups describe mail --kind queue", /^owner +root$/m);
   }));

@@ -23,9 +23,12 @@ testWithRelease(
       await cluster.run("storage", "pack");
       await using ledger = await Ledger.start(cluster);
       await upgrade.install(NODE, "current");
+      // A running agent has cached the pack, to report the age of its records.
+      await cluster.agent(NODE).stop("SIGTERM");
       for (
         const path of listFiles(cluster.dataDirectory(NODE), PACKS)
       ) await rm(path);
+      await cluster.launch(NODE);
       assert.equal(
         (await workspace.run(["consume", ...cluster.addresses])).code,
         1,

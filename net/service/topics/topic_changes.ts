@@ -31,6 +31,7 @@ import { findLogState } from "../logs/live_logs.ts";
 import { noSuchLogError } from "../logs/log_lookup.ts";
 import { planTopicAlteration } from "../logs/log_plans.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";
+import { extendGroups } from "./extend_groups.ts";
 import { extendQueues } from "./extend_queues.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call, Caller } from "../types.ts";
@@ -189,7 +190,7 @@ export async function adoptTopic(
 }
 
 /**
- * Adds partitions, and extends the topic's queues to them. Throws `conflict` if the topic
+ * Adds partitions, and extends the topic's groups and queues to them. Throws `conflict` if the topic
  * already has that many.
  */
 export async function growTopic(
@@ -218,12 +219,17 @@ export async function growTopic(
   check(raftGroup, command);
   const scope = { replica: raftGroup.replica, call };
   await executeUnlessDryRun(scope, encodeTopicCommand(command), { dryRun });
-  const error = dryRun ? undefined : await extendQueues(raftGroup, name);
-  if (error !== undefined) {
-    raftGroup.warn?.("cannot extend a queue to the new partitions of a topic", {
-      topic: name,
-      reason: error.message,
-    });
+  if (dryRun) return info;
+  const [group, queue] = await Promise.all([
+    extendGroups(raftGroup, name, command.previousCount),
+    extendQueues(raftGroup, name),
+  ]);
+  for (const [reader, error] of Object.entries({ group, queue })) {
+    if (error === undefined) continue;
+    raftGroup.warn?.(
+      `cannot extend a ${reader} to the new partitions of a topic`,
+      { topic: name, reason: error.message },
+    );
   }
   return info;
 }

@@ -38,14 +38,14 @@ const DELETIONS: Readonly<Record<string, Describer>> = {
   "Logs.Delete": ({ name }) => `topic ${name} was deleted`,
   "Topics.Delete": ({ name }) => `topic ${name} was deleted`,
   "RemoveNode": ({ node, nodeName }) => `node ${nodeName ?? node} was removed`,
+  "Groups.Delete": describeGroupDeletion,
+  "ConsumerGroups.Delete": ({ groupId }) => `group ${groupId} was deleted`,
 };
 
-/** The describers of the deletions and resets of groups, by method. */
+/** The describers of the changes to the offsets of groups, by method. */
 const GROUP_CHANGES: Readonly<Record<string, Describer>> = {
-  "Groups.Delete": describeGroupDeletion,
   "Groups.Reset": ({ name }) => `group ${name} was reset`,
   "Groups.Shift": ({ name }) => `group ${name} was reset`,
-  "ConsumerGroups.Delete": ({ groupId }) => `group ${groupId} was deleted`,
   // These succeed even if they fail for every partition.
   "ConsumerGroups.DeleteOffsets": ({ groupId }) =>
     `a deletion of offsets ran on group ${groupId}`,
@@ -81,20 +81,23 @@ const CURSOR_CHANGES: Readonly<Record<string, string>> = {
   "Consumers.Shift": "reset",
 };
 
-/** Returns an explanation for each deleted topic and removed node, which names the user. */
+/** Returns an explanation for each deleted topic or reader and removed node, which names the user. */
 export function explainDeletions(
   events: readonly TimelineEvent[],
 ): Explanation[] {
-  return explainCalls(events, DELETIONS);
+  return [
+    ...explainCalls(events, DELETIONS),
+    ...explainCursorChanges(events, "deleted"),
+  ].sort((a, b) => a.timeMs - b.timeMs);
 }
 
-/** Returns an explanation for each deletion or reset of a group, a cursor or a queue. */
+/** Returns an explanation for each change to the position of a group, a cursor or a queue. */
 export function explainReaderChanges(
   events: readonly TimelineEvent[],
 ): Explanation[] {
   return [
     ...explainCalls(events, GROUP_CHANGES),
-    ...explainCursorChanges(events),
+    ...explainCursorChanges(events, "reset"),
   ];
 }
 
@@ -111,13 +114,19 @@ function describeGroupDeletion(
 }
 
 /**
- * Explains the changes of cursors and queues. A command sends one request for each
- * partition, so these are merged into one explanation with the time of the first.
+ * Explains the changes of cursors and queues with one effect. A command sends a request
+ * per partition, so these are merged into one explanation with the time of the first.
  */
-function explainCursorChanges(events: readonly TimelineEvent[]): Explanation[] {
+function explainCursorChanges(
+  events: readonly TimelineEvent[],
+  effect: "deleted" | "reset",
+): Explanation[] {
+  const methods = Object.keys(CURSOR_CHANGES).filter((method) =>
+    CURSOR_CHANGES[method] === effect
+  );
   const commands: { readonly key: string; readonly calls: TimelineEvent[] }[] =
     [];
-  for (const call of findCalls(events, Object.keys(CURSOR_CHANGES))) {
+  for (const call of findCalls(events, methods)) {
     const { log, subject } = call.fields;
     const key = `${describeCursorChange(call.fields)} by ${subject}`;
     const calls = commands.findLast((command) => command.key === key)?.calls;

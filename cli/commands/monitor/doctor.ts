@@ -82,7 +82,7 @@ interface ClusterReport {
   readonly diagnoses: readonly Diagnosis[];
   /** Whether the user's permissions have excluded topics or queues from the checks. */
   readonly isPartial?: boolean;
-  /** The most recent incidents; only deletions of topics if the cluster is healthy. */
+  /** The most recent incidents; only deletions if the cluster is healthy. */
   readonly incidents: readonly Explanation[];
   /** The kinds of incidents that were selected. */
   readonly incidentScope?: IncidentScope;

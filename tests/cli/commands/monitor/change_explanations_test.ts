@@ -242,3 +242,14 @@ Deno.test("doctor history lists the abort of a transaction", async () => {
   const { out } = await cluster.run(["doctor", "history"]);
   assert.match(out, /an abort ran on transaction nightly/);
 });
+
+Deno.test("doctor lists a deleted queue among the recent deletions, but no reset", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("queues set mail", /mail/);
+    await expect("groups reset mail --kind queue --to latest --yes", /mail/);
+    await expect("groups delete mail --kind queue --yes", /deleted/);
+    const report = await expect("doctor", /queue mail was deleted/);
+    assert.doesNotMatch(report, /was reset/);
+    const history = await expect("doctor history", /queue mail was reset/);
+    assert.equal(history.match(/queue mail was deleted/g).length, 1);
+  }));

@@ -516,14 +516,7 @@ async function restoreSelected(
     printEscaped(
       `${name}: ${outcome}, ${formatRecordCount(count)}`,
     );
-    const logs = partitions.map(({ log }) => log);
-    const readers = describeReaders(contents.sections, logs, name);
-    if (readers.length === 0) continue;
-    printNotice(
-      `${name} has the positions of ${
-        formatNames(readers, readers.length)
-      }, which count toward their lag. A reader repeats what it had processed but not committed`,
-    );
+    printTopicNotices(contents, name, partitions.map(({ log }) => log));
   }
   if (report !== undefined) printLine(ACCESS_KEPT);
   for (const obstacle of skipped) {
@@ -532,6 +525,27 @@ async function restoreSelected(
     );
   }
   for (const line of formatRetention(retention)) printEscaped(line);
+}
+
+/** Says if the records of a restored topic had been deleted, and names its readers. */
+function printTopicNotices(
+  { sections }: BackupContents,
+  name: string,
+  logs: readonly BackupLog[],
+): void {
+  const wasTrimmed = logs.some(({ firstOffset }) => firstOffset > 0);
+  if (wasTrimmed && countRecords(logs) === 0) {
+    printNotice(
+      `${name}: a trim or retention had already deleted its records. An earlier state may have them: use an older file, or --to with an archive`,
+    );
+  }
+  const readers = describeReaders(sections, logs, name);
+  if (readers.length === 0) return;
+  printNotice(
+    `${name} has the positions of ${
+      formatNames(readers, readers.length)
+    }, which count toward their lag. A reader repeats what it had processed but not committed`,
+  );
 }
 
 /** Prints a notice if a log has state that only the restore of a whole cluster brings back. */

@@ -88,6 +88,8 @@ const CLOCK_SKEW_MAX_MS = 3_600_000;
 /** Maximum number of lookups of a job that keeps changing. */
 const LOOKUPS_MAX = 8;
 const SKIPPED_REASON = "the queue was created or reset at a later offset";
+const DELETED_REASON =
+  `${SKIPPED_REASON}, or a trim or retention deleted the job before that`;
 
 /** The queue that an inspector reads. */
 export interface InspectorScope {
@@ -477,7 +479,9 @@ export class JobInspector {
     const origin = findOrigin(raftGroup.replica, queue.logId);
     const precedesRestore = !job.record && offset < (origin?.endOffset ?? 0);
     if (ending === "dropped" || (ending === "skipped" && !precedesRestore)) {
-      return { ...job, isCanceled: true, reason: SKIPPED_REASON };
+      const isKept = job.record || ending === "dropped";
+      const reason = isKept ? SKIPPED_REASON : DELETED_REASON;
+      return { ...job, isCanceled: true, reason };
     }
     let cause = "its record was deleted, and its queue has been reset";
     if (precedesRestore) {

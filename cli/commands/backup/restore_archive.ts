@@ -42,6 +42,7 @@ import {
 } from "../../shared/file_owners.ts";
 import {
   createReport,
+  formatForecast,
   formatRetention,
   type RetentionReport,
 } from "./retention_report.ts";
@@ -273,10 +274,10 @@ function* formatResult(
   yield `start its agent with --data-dir ${directory}, then start the others with empty data directories and --join`;
   yield* formatRestoredAccess(sections.access);
   yield* formatLost(result);
-  yield* formatRetention(toRetentionReport(result));
-  yield getClusterPause(sections.logs) === undefined
-    ? "warning: retention is not paused, because the topic default has no room for another label"
-    : "the agent also pauses any topic from which its default limits would delete records; `proglog doctor` names them";
+  if (getClusterPause(sections.logs) === undefined) {
+    yield* formatRetention(toRetentionReport(result));
+    yield "warning: retention is not paused, because the topic default has no room for another label";
+  } else yield* formatForecast(result.risks);
   if (destination !== undefined) {
     const size = formatSize(result.copiedPackBytes);
     yield `its archive is ${address.url}, which has ${

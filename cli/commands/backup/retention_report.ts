@@ -139,6 +139,17 @@ export function* formatRetention(
   } until you run \`proglog topics release\`; preview that with --all --dry-run`;
 }
 
+/**
+ * Formats the forecast of a restore that has paused all retention. It names no paused topic,
+ * because only the agent has the default limits and corrects the times of a wrong clock.
+ */
+export function* formatForecast(
+  risks: readonly RetentionRisk[],
+): Generator<string> {
+  yield* formatRisks(risks, "retention may delete");
+  yield "the agent keeps retention paused in any topic from which it would delete records, until you run `proglog topics release`; `proglog doctor` names them";
+}
+
 function* formatRisks(
   risks: readonly RetentionRisk[],
   action: string,

@@ -1,5 +1,6 @@
 /** Validates the time in a request that trims a log or a topic. */
 import { ProglogError } from "../../../core/errors.ts";
+import { formatDuration } from "../../../core/text/units.ts";
 import type { RaftGroup } from "../raft_group.ts";
 
 /** How far a caller's clock may be ahead of the leader's. */
@@ -10,9 +11,12 @@ export function checkTrimTime(
   { clock }: RaftGroup,
   beforeTimeMs: number,
 ): void {
-  if (beforeTimeMs <= clock.wallMs() + CLOCK_SKEW_MAX_MS) return;
+  const aheadMs = beforeTimeMs - clock.wallMs();
+  if (aheadMs <= CLOCK_SKEW_MAX_MS) return;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot trim before ${beforeTimeMs} ms since 1970: that time is in the future`,
+    `Cannot trim before ${beforeTimeMs} ms since 1970: by the leader's clock, that time is ${
+      formatDuration(aheadMs)
+    } in the future. If it is not, \`proglog status\` names the wrong clock`,
   );
 }

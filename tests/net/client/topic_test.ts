@@ -133,7 +133,10 @@ Deno.test("TopicClient.trim() deletes the older records of every partition", () 
     assert.deepEqual(await take(records, 4), ["b0", "b1", "b2", "b3"]);
     await assert.rejects(topic.trim({ before: 1 }), /a Date/);
     const future = new Date(before.getTime() + 3_600_000);
-    await assert.rejects(topic.trim({ before: future }), /in the future/);
+    await assert.rejects(
+      topic.trim({ before: future }),
+      /by the leader's clock, .* in the future/,
+    );
   }));
 
 Deno.test("TopicSubscription resumes every partition, and reads a new one from its start", () =>

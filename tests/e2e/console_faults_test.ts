@@ -57,7 +57,7 @@ async function checkPartitions({ page, cluster }: ConsoleSession) {
   await cluster.run("queues", "pause", "--topic", "pay", "-p", "1");
   await open(page, "queues/pay:workers");
   await page.getByText("No open jobs in partition 0.").waitFor();
-  await page.getByText(/Oldest due job: #0 in partition 1/).waitFor();
+  await page.getByText(/Oldest job: #0 in partition 1/).waitFor();
   await page.getByText("This queue is paused in partition 1.").waitFor();
   await open(page, "queues/pay/1:workers");
   await page.getByRole("button", { name: "Discard job 0" }).click();
@@ -93,7 +93,7 @@ async function checkIncompleteRestore({ page }: ConsoleSession) {
 async function checkFailedPolls({ page }: ConsoleSession) {
   const json = { code: "unavailable", message: "There is no leader" };
   const polls = [
-    ["overview", "Queues/ListQueues", "Oldest due job"],
+    ["overview", "Queues/ListQueues", "Oldest job"],
     ["overview", "Log/GetServers", "Uptime"],
     ["queues/pay:workers", "Queues/ListQueues", "All 2 partitions"],
     ["logs/pay/1", "Logs/Describe", "offsets 0 to 1"],

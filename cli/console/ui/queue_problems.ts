@@ -27,7 +27,7 @@ const PLURAL_TEXTS = {
   stalled: "have stalled jobs",
   unwritten_jobs: "cannot store their dead jobs",
   at_limit: "are at their limit of delayed, failed and blocked jobs",
-  old_job: "have overdue jobs",
+  old_job: "may have stuck jobs",
   holds_retention: "hold back retention",
   dead_jobs: "have dead jobs",
   deleted_jobs: "lost open jobs to a trim or retention",

@@ -223,7 +223,7 @@ function renderSummary(queue: Queue, partitions: readonly Queue[]) {
     queue.isThrottled && "throttled now",
   ].filter(Boolean).join(", ");
   return html`Topic ${renderTopicLink(topic)}; ${settings}${
-    oldestJob && html`. Oldest due job: ${oldestJob}`
+    oldestJob && html`. Oldest job: ${oldestJob}`
   }`;
 }
 

@@ -114,10 +114,11 @@ const COLUMNS: readonly Column<QueueRow>[] = [
   ["Failed", "number", (row) => renderCountLink(row, "failed", "warn")],
   ["Dead", "number", (row) => renderCountLink(row, "dead", "bad")],
   [
-    "Oldest due job",
+    "Oldest job",
     "wide name",
     ({ partitions }) =>
-      renderOldestDueJob(partitions) ?? html`<span class="quiet">none</span>`,
+      renderOldestDueJob(partitions) ??
+        html`<span class="quiet">none due</span>`,
   ],
 ];
 

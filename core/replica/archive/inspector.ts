@@ -57,6 +57,8 @@ export interface Restorable {
 /** The outcome of the last inspection. */
 interface Findings {
   readonly restorable: Required<Restorable> | undefined;
+  /** The time of the oldest restore point, if `restorable` ignores it as being in the future. */
+  readonly ignoredTimeMs?: number | undefined;
   /** Whether `restorable` reached the last entry that had been uploaded. */
   readonly isComplete: boolean;
   readonly pointCount: number;
@@ -107,7 +109,7 @@ export class Inspector {
       chain.fromIndex <= restorable.lastIndex &&
       chain.lastIndex > restorable.lastIndex;
     const { lastIndex } = isContinued ? chain : restorable;
-    if (this.#hasFutureTimes) return { lastIndex };
+    if (this.#hasWrongTimes) return { lastIndex };
     const { fromMs } = restorable;
     const toMs = isContinued && !this.#isInFuture(chain.toMs)
       ? Math.max(fromMs, chain.toMs)
@@ -115,9 +117,11 @@ export class Inspector {
     return { lastIndex, fromMs, toMs };
   }
 
-  /** Whether the last survey ran under a clock that has since been set back. */
-  get #hasFutureTimes(): boolean {
-    return this.#isInFuture(this.#findings.restorable?.toMs ?? 0);
+  /** Whether the last survey ran under a clock that has since been set back or ahead. */
+  get #hasWrongTimes(): boolean {
+    const { restorable, ignoredTimeMs } = this.#findings;
+    return this.#isInFuture(restorable?.toMs ?? 0) ||
+      (ignoredTimeMs !== undefined && !this.#isInFuture(ignoredTimeMs));
   }
 
   #isInFuture(timeMs: number): boolean {
@@ -161,7 +165,7 @@ export class Inspector {
       INTERVAL_CHECKS * term.checkIntervalMs,
       INTERVAL_DURATIONS * durationMs,
     );
-    return isOutdated || this.#hasReport || this.#hasFutureTimes ||
+    return isOutdated || this.#hasReport || this.#hasWrongTimes ||
       sweeper.isDue || idleMs >= Math.min(intervalMs, sweeper.intervalMs);
   }
 
@@ -240,8 +244,10 @@ export class Inspector {
     const range = restorable.getRanges(clock.wallMs()).at(-1);
     const isComplete = reaches(restorable, belief.backedUpIndex);
     const damage = isComplete ? undefined : explainDamage(survey, LATEST);
+    const oldestMs = range?.points[0]!.timeMs ?? 0;
     this.#belief = belief;
     this.#findings = {
+      ignoredTimeMs: this.#isInFuture(oldestMs) ? oldestMs : undefined,
       restorable: range &&
         { lastIndex: range.lastIndex, fromMs: range.fromMs, toMs: range.toMs },
       isComplete,

@@ -156,3 +156,23 @@ Deno.test("archiveStatus follows each upload after a restore point from a clock 
     }
   }
 });
+
+Deno.test("archiveStatus has no restorable time before the first restore point after a clock was behind", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  await cluster.produce(3);
+  const { replica } = await cluster.backUp();
+  const getStartMs = () => replica.archiveStatus.restorableFromMs;
+  await cluster.time.until(() => getStartMs() !== undefined, 120_000);
+  const startMs = getStartMs();
+  cluster.clockAheadMs = -DAY_MS;
+  await cluster.produce(3);
+  await cluster.backUp();
+  await cluster.time.run(120_000);
+  cluster.clockAheadMs = 0;
+  assert.equal(getStartMs() ?? startMs, startMs);
+
+  await cluster.produce(3);
+  await cluster.backUp();
+  await cluster.time.until(() => getStartMs() !== undefined, 5_000);
+  assert.equal(getStartMs(), startMs);
+});

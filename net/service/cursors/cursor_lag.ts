@@ -30,6 +30,8 @@ import type { GroupReplica, ServedLog } from "../replica.ts";
 
 /** The window over which a log's append rate is measured. */
 const RATE_WINDOW_MS = 5 * 60_000;
+/** The number of searches that date a record whose append time is wrong. */
+const AGE_BISECTIONS = 6;
 
 /** The part of a cursor's lag that follows from the replicated state. */
 export interface LagCounts {
@@ -55,6 +57,13 @@ export interface LagTimes extends Age {
 /** The unprocessed records of a cursor. */
 export type LagStats = LagCounts & LagTimes;
 
+/** The unprocessed records of a cursor: the offset and time of the first, and their size. */
+interface UnreadRecords {
+  readonly offset: number;
+  readonly appendTimeMs: number;
+  readonly bytes: number;
+}
+
 /** The inputs of `computeLag`. */
 export interface LagInput {
   readonly cursor: Pick<CursorState, "offset">;
@@ -79,6 +88,7 @@ export function computeLag(input: LagInput): LagStats | Cold {
   if (isCold(first)) return first;
   const time = first ?? { timeMs: nowMs };
   const timeToLossMs = estimateTimeToLoss(input, {
+    offset: firstOffset,
     appendTimeMs: time.timeMs,
     bytes: counts.bytes,
   });
@@ -141,7 +151,7 @@ export function countLostRecords(log: ServedLog, from: number): number {
  */
 function estimateTimeToLoss(
   { queue, state, log, replica, nowMs }: LagInput,
-  unread: { readonly appendTimeMs: number; readonly bytes: number },
+  unread: UnreadRecords,
 ): number | undefined | Cold {
   if (isRetentionPaused(replica.logs, state.id)) return undefined;
   const { ageMaxMs, bytesMax } = effectiveLimits(state, replica.retention);
@@ -149,7 +159,8 @@ function estimateTimeToLoss(
     unread.bytes < QUEUE_EXPIRED_BYTES_MAX;
   const untilAgeLimitMs = isExemptFromAgeLimit
     ? Infinity
-    : unread.appendTimeMs + ageMaxMs - nowMs;
+    : estimateTimeToAgeLimit(log, unread, { ageMaxMs, nowMs });
+  if (isCold(untilAgeLimitMs)) return untilAgeLimitMs;
   const bytesLeft = Math.max(0, bytesMax - unread.bytes);
   const rate = bytesMax === Infinity
     ? 0
@@ -158,6 +169,37 @@ function estimateTimeToLoss(
   const untilSizeLimitMs = bytesLeft === 0 ? 0 : bytesLeft / rate;
   const soonestMs = Math.max(0, Math.min(untilAgeLimitMs, untilSizeLimitMs));
   return Number.isFinite(soonestMs) ? Math.round(soonestMs) : undefined;
+}
+
+/**
+ * Estimates the time until the first unread record reaches an age limit. Retention ignores
+ * the time of a clock that was behind, so a record that seems expired is looked up by time,
+ * as retention does. The result errs on the short side.
+ */
+function estimateTimeToAgeLimit(
+  log: ServedLog,
+  { offset, appendTimeMs }: UnreadRecords,
+  { ageMaxMs, nowMs }: { readonly ageMaxMs: number; readonly nowMs: number },
+): number | Cold {
+  const cutoffMs = nowMs - ageMaxMs;
+  if (appendTimeMs >= cutoffMs) return appendTimeMs - cutoffMs;
+  const isKeptAfter = (waitMs: number): boolean | Cold => {
+    const start = estimateOffsetAtTime(log, {
+      timeMs: cutoffMs + waitMs,
+      nowMs,
+    });
+    return isCold(start) ? start : start <= offset;
+  };
+  const isKept = isKeptAfter(0);
+  if (isKept !== true) return isKept || 0;
+  let waitMs = 0;
+  for (let n = 1; n <= AGE_BISECTIONS; n++) {
+    const nextMs = waitMs + ageMaxMs / 2 ** n;
+    const isStillKept = isKeptAfter(nextMs);
+    if (isCold(isStillKept)) return isStillKept;
+    if (isStillKept) waitMs = nextMs;
+  }
+  return waitMs;
 }
 
 /** Estimates the recent append rate of a log, in bytes per millisecond. */

@@ -147,7 +147,7 @@ export function* formatForecast(
   risks: readonly RetentionRisk[],
 ): Generator<string> {
   yield* formatRisks(risks, "retention may delete");
-  yield "the agent keeps retention paused in any topic from which it would delete records, until you run `proglog topics release`; `proglog doctor` names them";
+  yield "the agent keeps retention paused in any topic from which it would delete records at once, until you run `proglog topics release`; `proglog doctor` names them";
 }
 
 function* formatRisks(

@@ -38,7 +38,10 @@ export async function checkMenuIsStable(
   const measureRemove = () =>
     locateItem("Remove…").evaluate((item) => item.offsetTop);
   const statusCalls = "**/proglog.v1.Admin/GetStatus";
-  await page.route(statusCalls, (route) => route.abort());
+  await page.route(
+    statusCalls,
+    (route) => route.fulfill({ status: 503, json: { code: "unavailable" } }),
+  );
   await page.getByRole("row", { name: new RegExp(`^${name}.* unreachable`) })
     .waitFor();
   await page.getByRole("button", { name: `Actions for ${name}` }).click();

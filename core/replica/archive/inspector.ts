@@ -244,7 +244,7 @@ export class Inspector {
     const range = restorable.getRanges(clock.wallMs()).at(-1);
     const isComplete = reaches(restorable, belief.backedUpIndex);
     const damage = isComplete ? undefined : explainDamage(survey, LATEST);
-    const oldestMs = range?.points[0]!.timeMs ?? 0;
+    const oldestMs = range?.points[0]?.timeMs ?? 0;
     this.#belief = belief;
     this.#findings = {
       ignoredTimeMs: this.#isInFuture(oldestMs) ? oldestMs : undefined,

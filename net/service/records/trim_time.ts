@@ -15,8 +15,8 @@ export function checkTrimTime(
   if (aheadMs <= CLOCK_SKEW_MAX_MS) return;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot trim before ${beforeTimeMs} ms since 1970: by the leader's clock, that time is ${
+    `Cannot trim before ${beforeTimeMs} ms since 1970: that time is in the future, ${
       formatDuration(aheadMs)
-    } in the future. If it is not, \`proglog status\` names the wrong clock`,
+    } ahead of the leader's clock. If it has passed, \`proglog status\` names the wrong clock`,
   );
 }

@@ -668,7 +668,7 @@ export function nameTakenError({ from, to }: LogNameMapping): ProglogError {
   );
 }
 
-/** Restores the topic whose first partition is a selected log, if it has any state. */
+/** Restores the topic whose first partition is a selected log, if the backup has state for it. */
 async function restoreTopic(
   { client, contents }: RestoreContext,
   { log, name }: LogSelection,

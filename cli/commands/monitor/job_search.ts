@@ -8,9 +8,7 @@ import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import { listMissingGrants } from "../../shared/filtered_listing.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
-
-/** Maximum duration of the searches of one check. */
-const SEARCH_MAX_MS = 2_000;
+import { withSearchLimit } from "./search_limit.ts";
 
 /** The cluster whose jobs are searched. */
 export interface SearchScope {
@@ -55,24 +53,19 @@ export async function searchJobs<Search, Result>(
   );
 }
 
-/** Returns the results that it finds in time. It closes the client to end a listing. */
-async function runSearches<Search, Result>(
+/** Returns the results that it finds in time. */
+function runSearches<Search, Result>(
   client: ProglogClient,
   searches: readonly Search[],
   find: (search: Search) => Promise<Result | undefined>,
 ): Promise<Result[]> {
-  const results: Result[] = [];
-  let closing: Promise<void> | undefined;
-  const timer = setTimeout(() => closing = client.close(), SEARCH_MAX_MS);
-  try {
+  return withSearchLimit(client, async (isExpired) => {
+    const results: Result[] = [];
     for (const search of searches) {
-      if (closing !== undefined) break;
+      if (isExpired()) break;
       const result = await find(search);
       if (result !== undefined) results.push(result);
     }
-  } finally {
-    clearTimeout(timer);
-    await closing;
-  }
-  return results;
+    return results;
+  });
 }

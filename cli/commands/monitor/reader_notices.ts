@@ -19,15 +19,14 @@ import { formatRecordCount } from "../../text/units.ts";
 import { formatName } from "../topics/group_output.ts";
 import { listReadersBesides, type Reader } from "../topics/readers.ts";
 import type { Diagnosis } from "./diagnoses.ts";
+import { withSearchLimit } from "./search_limit.ts";
 
-/** Maximum duration of the search in all readers. */
-const SEARCH_MAX_MS = 2_000;
 /** Maximum number of groups whose partitions are examined. Each takes one request. */
 const DESCRIBED_GROUPS_MAX = 1_000;
 /** The number of notices of each kind that are kept when the others are only counted. */
 const NOTICES_MAX = 5;
 
-/** What a search has found so far. It remains valid if the search ends early. */
+/** The result of a search in the readers. It is partial if the search ends early. */
 interface SearchResult {
   readonly readers: Reader[];
   /** The notices about the groups that are beyond the end of a partition. */
@@ -52,20 +51,22 @@ export async function checkReaders(
   );
   const { readers, beyondEnd } = await withClient(
     { ...options, isQuiet: true },
-    (client) => search(client, missing.length === 0 ? "all" : "groups"),
+    (client) =>
+      withSearchLimit(
+        client,
+        () => search(client, missing.length === 0 ? "all" : "groups"),
+      ),
   );
   return [...limitNotices(listOvertaken(readers)), ...limitNotices(beyondEnd)];
 }
 
-/** Returns what it finds in time. It closes the client to end a request. */
+/** Lists and examines the readers. If a request fails, it returns the result so far. */
 async function search(
   client: ProglogClient,
   scope: "all" | "groups",
 ): Promise<SearchResult> {
   const readers: Reader[] = [];
   const beyondEnd: Diagnosis[] = [];
-  let closing: Promise<void> | undefined;
-  const timer = setTimeout(() => closing = client.close(), SEARCH_MAX_MS);
   try {
     for await (const group of client.groups.list()) readers.push(group);
     const groups = [...readers];
@@ -81,9 +82,6 @@ async function search(
   } catch (error) {
     // The time is up, the leader has failed, or the agent is too old to list groups.
     if (!isProglogError(error)) throw error;
-  } finally {
-    clearTimeout(timer);
-    await closing;
   }
   return { readers, beyondEnd };
 }

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { waitFor } from "../../../combinations/support/wait.ts";
+import { listObjectPaths } from "../../../support/archive_objects.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
 /** Restores a deleted topic after `damage` has changed every restore point but the last. */
@@ -20,9 +21,7 @@ async function restoreAfter(
   await run(`backup enable --archive file://${directory}`);
   await run("backup set --backup-every 1s");
   const prefix = `${directory}/${(await client.status()).clusterId}`;
-  const listPoints = (): string[] =>
-    [...Deno.readDirSync(`${prefix}/bases`)]
-      .map(({ name }) => `${prefix}/bases/${name}`).sort();
+  const listPoints = (): string[] => listObjectPaths(`${prefix}/bases`);
   await waitFor(() => "the backup", () => existsSync(`${prefix}/bases`));
   await cluster.create("pay", "a");
   await cluster.create("filler");

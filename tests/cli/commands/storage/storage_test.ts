@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
+import { listObjectPaths } from "../../../support/archive_objects.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { proglog } from "../../support/proglog.ts";
 
@@ -242,7 +243,7 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
   assert.match(intact.out, /the archive is intact; it can restore/);
 
   const packs = `${path}/${(await cluster.client.status()).clusterId}/packs`;
-  const pack = `${packs}/${[...Deno.readDirSync(packs)][0]!.name}`;
+  const pack = listObjectPaths(packs)[0]!;
   const bytes = Deno.readFileSync(pack);
   bytes[20]! ^= 1;
   Deno.writeFileSync(pack, bytes);
@@ -330,9 +331,7 @@ Deno.test("reads and lookups that wait for a stalled archive fail with unavailab
   await cluster.run(["storage", "pack"]);
   // Opening a FIFO blocks until it has a writer, like a stalled network share.
   const packs = `${path}/${(await cluster.client.status()).clusterId}/packs`;
-  const fifos = [...Deno.readDirSync(packs)].map(({ name }) =>
-    `${packs}/${name}`
-  );
+  const fifos = listObjectPaths(packs);
   for (const fifo of fifos) Deno.removeSync(fifo);
   await new Deno.Command("mkfifo", { args: fifos }).output();
   const call = async (method: string, request: object) => {

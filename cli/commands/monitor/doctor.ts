@@ -57,6 +57,7 @@ import { checkLateJobs } from "./late_jobs.ts";
 import { resolveOldestJobs } from "./oldest_jobs.ts";
 import { checkQueues } from "./queue_health.ts";
 import { checkReaders } from "./reader_notices.ts";
+import { SearchLimit } from "./search_limit.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { checkStockGrpcClient } from "./grpc_check.ts";
 import { checkHiddenSpace } from "./hidden_space.ts";
@@ -202,10 +203,11 @@ async function checkCluster(
       ...options,
       gossipAddresses,
     });
+    const scope = { snapshot, options, limit: new SearchLimit() };
     const queues = await checkQueues(
       snapshot,
       options,
-      (listed) => resolveOldestJobs(listed, { snapshot, options }),
+      (listed) => resolveOldestJobs(listed, scope),
     );
     const findings = [...findProblems(snapshot, Date.now()), ...queues.stuck];
     const healthDiagnoses = findings.map((
@@ -242,8 +244,9 @@ async function checkCluster(
         ...healthDiagnoses,
         ...nodeDiagnoses,
         ...queueDiagnoses,
-        ...await checkLateJobs(queues.listed ?? [], snapshot, options),
-        ...await checkReaders(snapshot, options),
+        ...await checkLateJobs(queues.listed ?? [], scope),
+        ...await checkReaders(scope),
+        ...scope.limit.listNotices(),
         ...listTables(snapshot.nodes).flatMap(checkQuotas),
         ...checkListeners(snapshot, members),
         ...grpcDiagnoses,

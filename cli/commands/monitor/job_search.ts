@@ -8,12 +8,13 @@ import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import { listMissingGrants } from "../../shared/filtered_listing.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
-import { withSearchLimit } from "./search_limit.ts";
+import type { SearchLimit } from "./search_limit.ts";
 
-/** The cluster whose jobs are searched. */
+/** The cluster that is searched, and the time limit. */
 export interface SearchScope {
   readonly snapshot: ClusterSnapshot;
   readonly options: ClientOptions;
+  readonly limit: SearchLimit;
 }
 
 /**
@@ -33,7 +34,7 @@ type Finder<Search, Result> = (
 export async function searchJobs<Search, Result>(
   searches: readonly Search[],
   find: Finder<Search, Result>,
-  { snapshot: { nodes }, options }: SearchScope,
+  { snapshot: { nodes }, options, limit }: SearchScope,
 ): Promise<Result[]> {
   const leader = nodes.find(({ role }) => role === "leader");
   if (searches.length === 0 || !leader?.status?.nowMs) return [];
@@ -49,23 +50,14 @@ export async function searchJobs<Search, Result>(
   return await withClient(
     { ...options, isQuiet: true },
     (client) =>
-      runSearches(client, searches, (search) => find(client, search, nowMs)),
+      limit.run("jobs", client, async (isExpired) => {
+        const results: Result[] = [];
+        for (const search of searches) {
+          if (isExpired()) break;
+          const result = await find(client, search, nowMs);
+          if (result !== undefined) results.push(result);
+        }
+        return results;
+      }),
   );
-}
-
-/** Returns the results that it finds in time. */
-function runSearches<Search, Result>(
-  client: ProglogClient,
-  searches: readonly Search[],
-  find: (search: Search) => Promise<Result | undefined>,
-): Promise<Result[]> {
-  return withSearchLimit(client, async (isExpired) => {
-    const results: Result[] = [];
-    for (const search of searches) {
-      if (isExpired()) break;
-      const result = await find(search);
-      if (result !== undefined) results.push(result);
-    }
-    return results;
-  });
 }

@@ -12,8 +12,6 @@ import type {
   LogInfo,
   ProglogClient,
 } from "../../../net/client/mod.ts";
-import type { ClientOptions } from "../../options/options.ts";
-import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { listLogsIfPossible } from "../../shared/partitions.ts";
 import {
   describeNamedQueue,
@@ -21,7 +19,7 @@ import {
   type NamedQueue,
 } from "../../shared/queue_names.ts";
 import type { Diagnosis } from "./diagnoses.ts";
-import { searchJobs } from "./job_search.ts";
+import { searchJobs, type SearchScope } from "./job_search.ts";
 
 /** Maximum number of jobs that are examined for each queue and state. */
 const JOBS_MAX = 1_000;
@@ -38,11 +36,10 @@ interface Search {
  */
 export function checkLateJobs(
   queues: readonly NamedQueue[],
-  snapshot: ClusterSnapshot,
-  options: ClientOptions,
+  scope: SearchScope,
 ): Promise<Diagnosis[]> {
   // The snapshot is a few seconds old, which the tolerance of a minute covers.
-  return searchJobs(listSearches(queues), findLateJob, { snapshot, options });
+  return searchJobs(listSearches(queues), findLateJob, scope);
 }
 
 /** Lists the failed jobs first, because a search for delayed ones may read a backlog. */

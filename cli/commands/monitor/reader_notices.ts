@@ -6,8 +6,6 @@ import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import type { GroupInfo, ProglogClient } from "../../../net/client/mod.ts";
-import type { ClientOptions } from "../../options/options.ts";
-import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   listMissingGrants,
@@ -19,7 +17,7 @@ import { formatRecordCount } from "../../text/units.ts";
 import { formatName } from "../topics/group_output.ts";
 import { listReadersBesides, type Reader } from "../topics/readers.ts";
 import type { Diagnosis } from "./diagnoses.ts";
-import { withSearchLimit } from "./search_limit.ts";
+import type { SearchScope } from "./job_search.ts";
 
 /** Maximum number of groups whose partitions are examined. Each takes one request. */
 const DESCRIBED_GROUPS_MAX = 1_000;
@@ -39,8 +37,7 @@ interface SearchResult {
  * in time.
  */
 export async function checkReaders(
-  { leader }: ClusterSnapshot,
-  options: ClientOptions,
+  { snapshot: { leader }, options, limit }: SearchScope,
 ): Promise<Diagnosis[]> {
   if (leader === undefined) return [];
   // The leader filters the list of groups. A cursor needs a look-up of its topic, whose
@@ -52,7 +49,8 @@ export async function checkReaders(
   const { readers, beyondEnd } = await withClient(
     { ...options, isQuiet: true },
     (client) =>
-      withSearchLimit(
+      limit.run(
+        "readers",
         client,
         () => search(client, missing.length === 0 ? "all" : "groups"),
       ),

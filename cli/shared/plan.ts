@@ -26,7 +26,7 @@ import { formatTable } from "../text/table.ts";
 import { askYesOrNo, type Prompter, TERMINAL_PROMPTER } from "./prompt.ts";
 import { formatFaultTolerance, formatRecordCount } from "../text/units.ts";
 import { isReplaced } from "../options/former_commands.ts";
-import { parsePartition, QUEUE_HOLDER } from "../../core/text/vocabulary.ts";
+import { GROUP_CURSOR_PREFIX, parsePartition, QUEUE_HOLDER } from "../../core/text/vocabulary.ts";
 import { formatReaderName } from "./queue_names.ts";
 
 /** Adds --dry-run and --yes. */
@@ -305,6 +305,13 @@ function toPastTense(change: string): string {
   );
 }
 
+/** Says who reads from a position. A plan does not list the workers or members of a reader. */
+function describeHolder({ cursor, holder }: Plan["cursors"][number]): string {
+  if (holder === QUEUE_HOLDER) return "its workers, if any";
+  const isGroup = cursor.startsWith(GROUP_CURSOR_PREFIX);
+  return holder ?? (isGroup ? "its members, if any" : "-");
+}
+
 function formatCursorChanges(
   { change, cursors, cursorCount }: Plan,
   { usesStoredNames }: PlanStyle,
@@ -331,9 +338,7 @@ function formatCursorChanges(
     String(change.toOffset),
     String(change.skipped),
     String(change.repeated),
-    change.holder === QUEUE_HOLDER && !usesStoredNames
-      ? "its workers, if any"
-      : change.holder ?? "-",
+    usesStoredNames ? change.holder ?? "-" : describeHolder(change),
   ]);
   const omittedCount = cursorCount - cursors.length;
   const omittedLines = omittedCount > 0

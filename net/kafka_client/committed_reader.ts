@@ -274,7 +274,7 @@ function outOfRangeError(
   if (isProglogError(ends)) return ends;
   if (p.offset < ends.startOffset) {
     const reason =
-      `retention has deleted the records before ${ends.startOffset}`;
+      `a trim or retention has deleted the records before ${ends.startOffset}`;
     return readError("offset_out_of_range", p, reason);
   }
   const reason =

@@ -288,7 +288,7 @@ function* formatSummary(path: string, summary: BackupSummary) {
     } of open transactions`;
   }
   if (expiredCount > 0) {
-    yield `retention deleted ${
+    yield `a trim or retention deleted ${
       formatRecordCount(expiredCount)
     } before the backup reached them`;
   }

@@ -104,8 +104,8 @@ export interface BackupSummary {
   /** The number of records, without aborted ones and the entries of ledgers. */
   readonly recordCount: number;
   /**
-   * The number of records that retention deleted before the backup reached
-   * them.
+   * The number of records that a trim or retention deleted before the backup
+   * reached them.
    */
   readonly expiredCount: number;
   /** The number of records of open transactions, which a restore aborts. */

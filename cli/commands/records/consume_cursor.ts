@@ -209,7 +209,7 @@ function reportLostRecords(
   if (lostRecords === 0) return;
   const place = partition === undefined ? "" : ` of partition ${partition}`;
   printNotice(
-    `retention deleted ${
+    `a trim or retention deleted ${
       formatRecordCount(lostRecords)
     }${place} before they were read`,
   );

@@ -107,3 +107,14 @@ Deno.test("consume --group resumes at and commits the offsets of a consumer grou
     assert.equal((await run("", "-t t")).code, 2);
   });
 });
+
+Deno.test("consume --group does not blame retention alone for trimmed records", async () => {
+  await using cluster = await TestCluster.start();
+  const run = (line: string) => cluster.run(line.split(" "));
+  await cluster.create("t", "a", "b", "c", "d");
+  await run("consume -t t --group g -n 1");
+  const { out } = await run("topics trim t --before 3 --yes");
+  assert.match(out, /\ngroup g .* its members, if any\n/);
+  const { err } = await run("consume -t t --group g -n 1");
+  assert.match(err, /a trim or retention deleted 2 records/);
+});

@@ -275,6 +275,8 @@ export class Topics {
    *
    * @param partitionCount The new total number of partitions.
    * @param mode Pass "dry_run" to check the request without applying it.
+   * @returns The topic. It has `warnings` if a consumer group or a queue could not be
+   *   extended to the new partitions.
    * @throws {ProglogError} `not_found` if the topic does not exist, or `conflict`
    *   if it already has that many partitions.
    */
@@ -282,14 +284,17 @@ export class Topics {
     name: string,
     partitionCount: WholeNumber,
     mode: Mode = "do",
-  ): Promise<TopicDefinition> {
-    return toDefinition(
-      await this.#callLeader(Service.method.grow, {
-        name: logName(name, "name"),
-        partitionCount: checkPartitionCount(partitionCount, "partitionCount"),
-        dryRun: isDryRun(mode),
-      }),
-    );
+  ): Promise<TopicDefinition & { readonly warnings?: readonly string[] }> {
+    const response = await this.#callLeader(Service.method.grow, {
+      name: logName(name, "name"),
+      partitionCount: checkPartitionCount(partitionCount, "partitionCount"),
+      dryRun: isDryRun(mode),
+    });
+    const { warnings } = response;
+    return {
+      ...toDefinition(response),
+      ...warnings.length > 0 && { warnings },
+    };
   }
 
   /**

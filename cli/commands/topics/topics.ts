@@ -1,4 +1,5 @@
 /** `proglog topics`: lists, creates, describes, changes, trims and deletes topics. */
+import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import { findIgnoredConfigs } from "../../../core/cluster/logs/ignored_configs.ts";
 import { PAUSE_LABEL } from "../../../core/cluster/logs/retention_pause.ts";
 import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
@@ -314,7 +315,16 @@ function growCommand(): AnyCommand {
         return { ...plan, isDestructive: recordCount > 0 };
       },
       async run({ topics }, name) {
-        const topic = await topics.grow(name, partitions, readMode(cmd));
+        const topic = await topics.grow(name, partitions, readMode(cmd))
+          .catch((error) => {
+            const mayHaveGrown = !dryRun && isProglogError(error) &&
+              outcomeOf(error) === "unknown";
+            if (mayHaveGrown) printNotice(describeInterruptedGrowth(name));
+            throw error;
+          });
+        for (const warning of topic.warnings ?? []) {
+          printNotice(`warning: ${warning}`);
+        }
         const done = !dryRun;
         if (json) return printJson({ ...definitionToJson(topic), done });
         const verb = done ? "grew" : "would grow";
@@ -323,6 +333,11 @@ function growCommand(): AnyCommand {
       },
     })
   );
+}
+
+/** Returns the warning about a growth whose leader may have failed before it extended the groups. */
+function describeInterruptedGrowth(name: string): string {
+  return `warning: if topic ${name} has grown, its groups may skip the first records of the new partitions. Stop the consumers of a group that has no offset there, and run \`proglog groups reset GROUP --topic ${name} --partition N --to earliest\``;
 }
 
 function deleteCommand(): AnyCommand {

@@ -72,10 +72,17 @@ export function GrowTopicDialog({ topic, onClose }: TopicDialogProps) {
     <${ChangeDialog} title="Add partitions to ${name}" confirmLabel="Add"
       description="Enter the new total. Partitions cannot be removed."
       method="proglog.v1.Topics/Grow" renderResult=${renderResult}
+      checkResult=${checkGrowth}
       request=${partitionCount && { name, partitionCount }} onClose=${onClose}>
       ${renderCountField(count, setCount)}
       </${ChangeDialog}>
   `;
+}
+
+/** Throws the warnings of a growth, so that its dialog stays open and shows them. */
+function checkGrowth({ warnings = [] }: Partial<Topic>): void {
+  if (warnings.length === 0) return;
+  throw new Error(`The partitions were added, but ${warnings.join("; ")}`);
 }
 
 /** Renders the dialog that edits the configuration, with a preview of what is deleted. */

@@ -31,7 +31,7 @@ import { findLogState } from "../logs/live_logs.ts";
 import { noSuchLogError } from "../logs/log_lookup.ts";
 import { planTopicAlteration } from "../logs/log_plans.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";
-import { extendGroups } from "./extend_groups.ts";
+import { describeGroupFailures, extendGroups } from "./extend_groups.ts";
 import { extendQueues } from "./extend_queues.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call, Caller } from "../types.ts";
@@ -197,7 +197,7 @@ export async function growTopic(
   raftGroup: RaftGroup,
   call: Call,
   { name, partitionCount, dryRun }: Plain<api.GrowTopicRequest>,
-): Promise<TopicInfo> {
+): Promise<TopicInfo & { readonly warnings?: string[] }> {
   const topic = requireTopic(raftGroup, name);
   checkPartitionCount(partitionCount);
   authorizeNewPartitions(raftGroup, call.peer, {
@@ -220,10 +220,31 @@ export async function growTopic(
   const scope = { replica: raftGroup.replica, call };
   await executeUnlessDryRun(scope, encodeTopicCommand(command), { dryRun });
   if (dryRun) return info;
-  const [group, queue] = await Promise.all([
-    extendGroups(raftGroup, name, command.previousCount),
+  const { previousCount } = command;
+  const growth = { name, previousCount, partitionCount };
+  const warnings = await extendReaders(raftGroup, call.peer, growth);
+  return warnings.length === 0 ? info : { ...info, warnings };
+}
+
+/**
+ * Extends the groups and queues of a topic that has grown, and returns the warnings for the
+ * caller. A failure is not an error, because the partitions exist regardless.
+ */
+async function extendReaders(
+  raftGroup: RaftGroup,
+  caller: Caller,
+  growth: {
+    readonly name: string;
+    readonly previousCount: number;
+    readonly partitionCount: number;
+  },
+): Promise<string[]> {
+  const { name, previousCount } = growth;
+  const [failures, queue] = await Promise.all([
+    extendGroups(raftGroup, name, previousCount),
     extendQueues(raftGroup, name),
   ]);
+  const group = failures[0]?.error;
   for (const [reader, error] of Object.entries({ group, queue })) {
     if (error === undefined) continue;
     raftGroup.warn?.(
@@ -231,7 +252,18 @@ export async function growTopic(
       { topic: name, reason: error.message },
     );
   }
-  return info;
+  const warnings: string[] = [];
+  if (failures.length > 0) {
+    warnings.push(
+      describeGroupFailures(raftGroup, caller, { ...growth, failures }),
+    );
+  }
+  if (queue !== undefined) {
+    warnings.push(
+      `a queue of topic ${name} does not cover the new partitions yet; the log of the leader has the reason. Run \`proglog queues set ${name} --queue QUEUE\` to extend it`,
+    );
+  }
+  return warnings;
 }
 
 /** Changes the configuration of a topic. Throws `not_found` or `invalid_argument`. */

@@ -237,7 +237,7 @@ export function throwIfRefused({ refusal, change }: Plan): void {
 }
 
 function planToJson(plan: Plan) {
-  const { refusal = null, voters, ...rest } = plan;
+  const { refusal = null, voters, isUnchanged: _, ...rest } = plan;
   const { before = null, after = null } = voters ?? {};
   const cursors = plan.cursors.map((change) => ({
     ...change,
@@ -268,7 +268,10 @@ export function formatPlan(plan: Plan, style: PlanStyle = {}): string[] {
 /** Returns the first line of a plan, which does not claim a deletion or a move that it lacks. */
 function formatHeadline(plan: Plan): string {
   const { done, records, refusal } = plan;
-  if (plan.change.startsWith("move ") && !refusal && keepsPositions(plan)) {
+  const isNeedless = plan.change.startsWith("move ")
+    ? keepsPositions(plan)
+    : plan.change.startsWith("change ") && plan.isUnchanged;
+  if (isNeedless && !refusal) {
     return `${done ? "did" : "would"} not need to ${plan.change}`;
   }
   const change = records === 0

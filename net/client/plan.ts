@@ -76,6 +76,8 @@ export interface Plan {
   readonly cursorCount: number;
   /** Additional notes for the operator, such as that the node is the leader. */
   readonly remarks: readonly string[];
+  /** Present if a change of settings found all of them at the requested values already. */
+  readonly isUnchanged?: true;
 }
 
 /** The reason why a change would be rejected. */
@@ -275,6 +277,7 @@ export function fromWirePlan(plan: WirePlan = create(PlanSchema)): Plan {
     cursors: plan.cursors.map(toAffectedCursor),
     cursorCount,
     remarks,
+    ...plan.isUnchanged && { isUnchanged: true },
   };
 }
 

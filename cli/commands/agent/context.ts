@@ -156,14 +156,15 @@ function setCommand(): AnyCommand {
       ];
       if (changes.length === 0) cmd.error("specify at least one setting");
       rejectRepeatedKeys(cmd, changes);
-      await changeContexts(findPath(values), (file) => {
+      const isChanged = await changeContexts(findPath(values), (file) => {
         const settings = selectContext(file, name, getEnv);
         for (const key of unset.filter((key) => !settings.has(key))) {
           printNotice(`the context has no setting ${quoteName(key)} to remove`);
         }
         return changes;
       });
-      printEscaped(`changed context ${name}`);
+      const verb = isChanged ? "changed" : "did not need to change";
+      printEscaped(`${verb} context ${name}`);
     });
 }
 

@@ -186,15 +186,24 @@ function setCommand(): AnyCommand {
       }));
       const options = readClientOptions(cmd);
       const mode = readMode(cmd);
-      const configs = await withClient(
+      const { before, configs } = await withClient(
         options,
-        ({ groups }) => groups.set(name, changes, mode),
+        async ({ groups }) => ({
+          // Unlike a description, this needs no other permission and no existing group.
+          before: options.json ? {} : await groups.set(name, {}, "dry_run"),
+          configs: await groups.set(name, changes, mode),
+        }),
       );
       const done = mode === "do";
       if (options.json) return printJson({ name, done, configs });
-      printEscaped(
-        `${done ? "changed" : "would change"} group ${quoteName(name)}`,
-      );
+      const isUnchanged = Object.keys({ ...before, ...configs })
+        .every((key) => before[key] === configs[key]);
+      const verb = isUnchanged
+        ? `${done ? "did" : "would"} not need to change`
+        : done
+        ? "changed"
+        : "would change";
+      printEscaped(`${verb} group ${quoteName(name)}`);
       formatConfigs({ configs }).forEach(printEscaped);
     });
 }

@@ -274,7 +274,11 @@ function setCommand(): AnyCommand {
         keys.length > 0 ? mode : "dry_run",
       );
       const altered = labels && await client.logs.alter(name, { labels }, mode);
-      return { ...result, ...keys.length === 0 && altered };
+      if (keys.length === 0) return { ...result, ...altered };
+      const { isUnchanged: _, ...plan } = result.plan;
+      return altered && !altered.plan.isUnchanged
+        ? { ...result, plan }
+        : result;
     };
     await changeTopics(cmd, {
       async preview(client, name) {

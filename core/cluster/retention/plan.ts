@@ -11,6 +11,8 @@ import type { VoterSet } from "../voter_set.ts";
 export interface Plan {
   /** Description of the change, such as "remove node log3". */
   readonly change: string;
+  /** Whether a change of settings finds all of them at the requested values already. */
+  readonly isUnchanged?: boolean;
   /** Why the change is not allowed, or undefined if it is. */
   readonly rejection?: PlanRejection | undefined;
   /** The voters before and after, if the change affects them. */

@@ -11,6 +11,7 @@ import {
   isCompacted,
 } from "../../../core/cluster/logs/compaction_settings.ts";
 import type { LogChange } from "../../../core/cluster/logs/log_commands.ts";
+import type { LogSettings } from "../../../core/cluster/logs/log_settings.ts";
 import { applyLogChange } from "../../../core/cluster/logs/log_settings.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import { isExpired } from "../../../core/cluster/logs/log_lifetime.ts";
@@ -154,7 +155,7 @@ const EXPIRY_IN_PAST: PlanRejection = {
  * Returns the plan of a change of settings, including the records that the new
  * limits delete.
  */
-export function planAlteration(
+export async function planAlteration(
   raftGroup: RaftGroup,
   call: Call,
   log: LogState,
@@ -173,7 +174,28 @@ export function planAlteration(
     );
   }
   const findCursors = () => withCursors(raftGroup, log);
-  return planLogChange(raftGroup, call, { log, change, findCursors });
+  const plan = await planLogChange(raftGroup, call, {
+    log,
+    change,
+    findCursors,
+  });
+  return keepsSettings(log, change) ? { ...plan, isUnchanged: true } : plan;
+}
+
+/** Reports whether a change leaves the settings of a log as they are. */
+export function keepsSettings(log: LogSettings, change: LogChange): boolean {
+  const { retentionBytes, retentionMs, labels } = applyLogChange(log, change);
+  return retentionBytes === log.retentionBytes &&
+    retentionMs === log.retentionMs && hasSameEntries(labels, log.labels);
+}
+
+/** Reports whether two maps have the same keys and values, in any order. */
+export function hasSameEntries(
+  a: ReadonlyMap<string, string>,
+  b: ReadonlyMap<string, string>,
+): boolean {
+  return a.size === b.size &&
+    a.entries().every(([key, value]) => b.get(key) === value);
 }
 
 /** Returns the plan of removing the pause of all logs. Logs with their own pause keep it. */

@@ -29,7 +29,11 @@ import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import { findLogState } from "../logs/live_logs.ts";
 import { noSuchLogError } from "../logs/log_lookup.ts";
-import { planTopicAlteration } from "../logs/log_plans.ts";
+import {
+  hasSameEntries,
+  keepsSettings,
+  planTopicAlteration,
+} from "../logs/log_plans.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";
 import { describeGroupFailures, extendGroups } from "./extend_groups.ts";
 import { extendQueues } from "./extend_queues.ts";
@@ -289,6 +293,13 @@ export async function configureTopic(
       configs,
     } as const;
     check(raftGroup, command);
+    // A partition can have settings of its own.
+    const isUnchanged = includePlan === true &&
+      hasSameEntries(configs, before) &&
+      topic.logIds.every((id) => {
+        const settings = raftGroup.replica.logs.settings(id)!;
+        return keepsSettings(settings, adaptChange(command.change, settings));
+      });
     const plan = includePlan
       ? await planTopicAlteration(raftGroup, call, {
         topic,
@@ -308,7 +319,7 @@ export async function configureTopic(
       return redactTopic(raftGroup.guard, call.peer, {
         ...info,
         configs: Object.fromEntries(configs),
-        ...(plan && { plan: planReport(plan, { dryRun }) }),
+        ...(plan && { plan: planReport({ ...plan, isUnchanged }, { dryRun }) }),
       });
     } catch (error) {
       const isOvertaken = isProglogError(error, "conflict");

@@ -37,6 +37,10 @@ Deno.test("proglog context manages the contexts that other commands use", async 
     await context("add prod addr=a:1,b:2 as=bob");
     await context("add prod as=eve --if-not-exists");
     await context("set prod tls-ca-file=ca.pem --unset as");
+    assert.equal(
+      await context("set prod tls-ca-file=ca.pem"),
+      "did not need to change context prod\n",
+    );
     assert.deepEqual(JSON.parse(await context("show prod --json")).settings, {
       addr: ["a:1", "b:2"],
       "tls-ca-file": resolve("ca.pem"),

@@ -40,3 +40,39 @@ Deno.test("doctor history omits a pause or a resumption that changed no queue", 
       "queue mail was paused",
     ]);
   }));
+
+Deno.test("topics set says that it changed a topic only if it did", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("topics create t -p 2", /created/);
+    for (
+      const options of [
+        "--retention-age 1d",
+        "--label team=shop",
+        "--retention-age 1d --label team=web",
+        "--retention-age 2d --label team=web",
+        "--config max.message.bytes=2000000",
+        "--unset max.message.bytes",
+        "--partition 1 --retention-age 3d",
+        // Only partition 1 differs.
+        "--retention-age 2d",
+        "--compact",
+      ]
+    ) {
+      const set = `topics set t ${options}`;
+      await expect(set, /^changed the /m);
+      await expect(set, /^did not need to change the /m);
+      await expect(`${set} --dry-run`, /^would not need to change the /);
+      const json = await expect(`${set} --json`, /"change": ?"change the /);
+      assert.doesNotMatch(json, /unchanged/i);
+    }
+  }));
+
+Deno.test("groups set says that it changed a group only if it did", () =>
+  withSecureCluster(async ({ expect }) => {
+    for (const value of ["earliest", ""]) {
+      const set = `groups set g share.auto.offset.reset=${value}`;
+      await expect(set, /^changed group "g"/);
+      await expect(set, /^did not need to change group "g"/);
+      await expect(`${set} --dry-run`, /^would not need to change group "g"/);
+    }
+  }));

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file proglog/v1/plan.proto.
  */
 export const file_proglog_v1_plan: GenFile = /*@__PURE__*/
-  fileDesc("ChVwcm9nbG9nL3YxL3BsYW4ucHJvdG8SCnByb2dsb2cudjEinAIKBFBsYW4SDgoGY2hhbmdlGAEgASgJEgwKBGRvbmUYAiABKAgSDwoHcmVmdXNhbBgDIAEoCRIPCgd3YXlfb3V0GAQgASgJEiQKBmJlZm9yZRgFIAEoCzIULnByb2dsb2cudjEuVm90ZXJTZXQSIwoFYWZ0ZXIYBiABKAsyFC5wcm9nbG9nLnYxLlZvdGVyU2V0Eg8KB3JlY29yZHMYByABKAQSDQoFYnl0ZXMYCCABKAQSKwoHY3Vyc29ycxgJIAMoCzIaLnByb2dsb2cudjEuQWZmZWN0ZWRDdXJzb3ISFAoMY3Vyc29yX2NvdW50GAogASgNEg8KB3JlbWFya3MYCyADKAkSFQoNY2FuX2JlX2ZvcmNlZBgMIAEoCCJbCghWb3RlclNldBIOCgZ2b3RlcnMYASADKAkSDgoGcXVvcnVtGAIgASgNEhEKCXJlYWNoYWJsZRgDIAEoDRIcChRmYXVsdF90b2xlcmFuY2VfbGVmdBgEIAEoESKOAQoOQWZmZWN0ZWRDdXJzb3ISCwoDbG9nGAEgASgJEgwKBG5hbWUYAiABKAkSDgoGaG9sZGVyGAMgASgJEhMKC2Zyb21fb2Zmc2V0GAQgASgEEhEKCXRvX29mZnNldBgFIAEoBBIPCgdza2lwcGVkGAYgASgEEhgKEHJlcGVhdGVkX3JlY29yZHMYByABKARCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z");
+  fileDesc("ChVwcm9nbG9nL3YxL3BsYW4ucHJvdG8SCnByb2dsb2cudjEisgIKBFBsYW4SDgoGY2hhbmdlGAEgASgJEgwKBGRvbmUYAiABKAgSDwoHcmVmdXNhbBgDIAEoCRIPCgd3YXlfb3V0GAQgASgJEiQKBmJlZm9yZRgFIAEoCzIULnByb2dsb2cudjEuVm90ZXJTZXQSIwoFYWZ0ZXIYBiABKAsyFC5wcm9nbG9nLnYxLlZvdGVyU2V0Eg8KB3JlY29yZHMYByABKAQSDQoFYnl0ZXMYCCABKAQSKwoHY3Vyc29ycxgJIAMoCzIaLnByb2dsb2cudjEuQWZmZWN0ZWRDdXJzb3ISFAoMY3Vyc29yX2NvdW50GAogASgNEg8KB3JlbWFya3MYCyADKAkSFQoNY2FuX2JlX2ZvcmNlZBgMIAEoCBIUCgxpc191bmNoYW5nZWQYDSABKAgiWwoIVm90ZXJTZXQSDgoGdm90ZXJzGAEgAygJEg4KBnF1b3J1bRgCIAEoDRIRCglyZWFjaGFibGUYAyABKA0SHAoUZmF1bHRfdG9sZXJhbmNlX2xlZnQYBCABKBEijgEKDkFmZmVjdGVkQ3Vyc29yEgsKA2xvZxgBIAEoCRIMCgRuYW1lGAIgASgJEg4KBmhvbGRlchgDIAEoCRITCgtmcm9tX29mZnNldBgEIAEoBBIRCgl0b19vZmZzZXQYBSABKAQSDwoHc2tpcHBlZBgGIAEoBBIYChByZXBlYXRlZF9yZWNvcmRzGAcgASgEQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw");
 
 /**
  * @generated from message proglog.v1.Plan
@@ -95,6 +95,14 @@ export type Plan = Message<"proglog.v1.Plan"> & {
    * @generated from field: bool can_be_forced = 12;
    */
   canBeForced: boolean;
+
+  /**
+   * Whether a change of settings found all of them at the requested values already.
+   * Agents before 0.9.0 do not set it.
+   *
+   * @generated from field: bool is_unchanged = 13;
+   */
+  isUnchanged: boolean;
 };
 
 /**

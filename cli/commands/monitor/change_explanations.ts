@@ -44,8 +44,8 @@ const DELETIONS: Readonly<Record<string, Describer>> = {
 
 /** The describers of the changes to the offsets of groups, by method. */
 const GROUP_CHANGES: Readonly<Record<string, Describer>> = {
-  "Groups.Reset": ({ name }) => `group ${name} was reset`,
-  "Groups.Shift": ({ name }) => `group ${name} was reset`,
+  "Groups.Reset": describeGroupReset,
+  "Groups.Shift": describeGroupReset,
   // These succeed even if they fail for every partition.
   "ConsumerGroups.DeleteOffsets": ({ groupId }) =>
     `a deletion of offsets ran on group ${groupId}`,
@@ -101,6 +101,13 @@ export function explainReaderChanges(
   ];
 }
 
+/** Describes the reset of a group. Agents of 0.8.0 do not log whether it moved. */
+function describeGroupReset({ name, moved }: Fields): string {
+  return moved === false
+    ? `a reset did not move group ${name}`
+    : `group ${name} was reset`;
+}
+
 function describeGroupDeletion(
   { deleted, deletedCount }: Fields,
 ): string | undefined {
@@ -128,7 +135,7 @@ function explainCursorChanges(
     [];
   for (const call of findCalls(events, methods)) {
     const { log, subject } = call.fields;
-    const key = `${describeCursorChange(call.fields)} by ${subject}`;
+    const key = `${describeCursor(call.fields)} by ${subject}`;
     const calls = commands.findLast((command) => command.key === key)?.calls;
     const isSameCommand = calls !== undefined &&
       call.timeMs - calls.at(-1)!.timeMs <= COMMAND_SPAN_MS &&
@@ -138,7 +145,11 @@ function explainCursorChanges(
   }
   return commands.map(({ calls }) => {
     const first = calls[0]!;
-    const incident = describeCursorChange(first.fields);
+    const reader = describeCursor(first.fields);
+    // Such a reset is still listed, because it ends the leases of its reader.
+    const incident = calls.every(({ fields }) => fields["moved"] === false)
+      ? `a reset did not move ${reader}`
+      : `${reader} was ${effect}`;
     if (calls.length > 1) {
       return attribute(first, `${incident} (${calls.length} partitions)`);
     }
@@ -148,16 +159,15 @@ function explainCursorChanges(
   });
 }
 
-/** Describes the change of a cursor or a queue. The audit line does not say which it is. */
-function describeCursorChange(fields: Fields): string {
+/** Describes the cursor or the queue of a request. The audit line does not say which it is. */
+function describeCursor(fields: Fields): string {
   const name = String(fields["name"]);
   const { topic } = parsePartition(getLogName(fields));
-  const effect = CURSOR_CHANGES[String(fields["act"])];
-  if (name === QUEUE_NAME_DEFAULT) return `queue ${topic} was ${effect}`;
+  if (name === QUEUE_NAME_DEFAULT) return `queue ${topic}`;
   const group = parseCursorName(name);
   return group === undefined
-    ? `cursor or queue ${name} of topic ${topic} was ${effect}`
-    : `the position of group ${group} in topic ${topic} was ${effect}`;
+    ? `cursor or queue ${name} of topic ${topic}`
+    : `the position of group ${group} in topic ${topic}`;
 }
 
 function getLogName({ log }: Fields): string {

@@ -97,11 +97,13 @@ export function cursorOperations(dispatcher: Dispatcher): CursorOperations {
       ...audited,
       method: method.reset,
       execute: resetCursor,
+      toAuditResult: auditMove,
     }),
     shift: dispatcher.onLeader({
       ...audited,
       method: method.shift,
       execute: shiftCursor,
+      toAuditResult: auditMove,
     }),
     delete: dispatcher.onLeader({
       ...audited,
@@ -119,4 +121,13 @@ export function cursorOperations(dispatcher: Dispatcher): CursorOperations {
 function eventBytes(event: SubscribeEvent): number {
   if ("relayed" in event) return event.relayed.length;
   return "batch" in event ? fetchedBytes(event) : 0;
+}
+
+/** Returns the audit field that says whether a reset has moved a reader, or repeats or skips jobs. */
+function auditMove({ plan }: Fields<ResetResponse>) {
+  const moved = plan?.cursors?.some((move) =>
+    move.fromOffset !== move.toOffset || Number(move.skipped) > 0 ||
+    Number(move.repeatedRecords) > 0
+  );
+  return { moved: moved ?? true };
 }

@@ -1,5 +1,6 @@
 /** The operations of the service Groups, with which operators manage consumer groups. */
 import * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
+import type { Fields } from "../../rpc/types.ts";
 import {
   type ApiOperation,
   type Dispatcher,
@@ -60,10 +61,20 @@ export function groupAdminOperations(
       { ...read, method: method.describe, execute: inspectGroup },
     ),
     reset: dispatcher.onLeader(
-      { ...change, method: method.reset, execute: resetGroup },
+      {
+        ...change,
+        method: method.reset,
+        execute: resetGroup,
+        toAuditResult: auditMoves,
+      },
     ),
     shift: dispatcher.onLeader(
-      { ...change, method: method.shift, execute: shiftGroup },
+      {
+        ...change,
+        method: method.shift,
+        execute: shiftGroup,
+        toAuditResult: auditMoves,
+      },
     ),
     delete: dispatcher.onLeader(
       {
@@ -90,5 +101,12 @@ export function groupAdminOperations(
       return readGroupConfigs(raftGroup.replica, groupId);
     }),
     listConfigured: dispatcher.onRaftGroup(listConfiguredGroups),
+  };
+}
+
+/** Returns the audit field that says whether a reset has stored any new offset. */
+function auditMoves({ moves = [] }: Fields<api.ResetGroupResponse>) {
+  return {
+    moved: moves.some(({ fromOffset, toOffset }) => fromOffset !== toOffset),
   };
 }

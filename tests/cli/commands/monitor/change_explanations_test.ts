@@ -93,6 +93,7 @@ Deno.test("doctor history lists deleted and reset readers, and deleted schedules
       value: "x",
     });
     await expect("queues schedule mail yearly --delete", /yearly/);
+    await expect("produce -t mail -p 1 a", /0/);
     await expect("groups reset mail --kind queue --to latest --yes", /mail/);
     await expect("groups delete mail --kind queue --yes", /mail/);
     await expect("groups reset billing -t mail --to earliest --yes", /mail/);
@@ -249,7 +250,10 @@ Deno.test("doctor lists a deleted queue among the recent deletions, but no reset
     await expect("groups reset mail --kind queue --to latest --yes", /mail/);
     await expect("groups delete mail --kind queue --yes", /deleted/);
     const report = await expect("doctor", /queue mail was deleted/);
-    assert.doesNotMatch(report, /was reset/);
-    const history = await expect("doctor history", /queue mail was reset/);
+    assert.doesNotMatch(report, /reset/);
+    const history = await expect(
+      "doctor history",
+      /a reset did not move queue mail/,
+    );
     assert.equal(history.match(/queue mail was deleted/g).length, 1);
   }));

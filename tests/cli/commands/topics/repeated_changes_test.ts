@@ -76,3 +76,26 @@ Deno.test("groups set says that it changed a group only if it did", () =>
       await expect(`${set} --dry-run`, /^would not need to change group "g"/);
     }
   }));
+
+Deno.test("doctor history says that a reader was reset only if it moved", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("topics create t", /created/);
+    await expect("produce -t t a b", /1/);
+    await expect("consume -t t --cursor c -n 1", /a/);
+    for (const reader of ["g -t t", "c --kind cursor"]) {
+      await expect(`groups reset ${reader} --to latest`, /./);
+      await expect(`groups reset ${reader} --to latest`, /./);
+    }
+    const history = await expect("doctor history", /because root/);
+    assert.deepEqual(
+      history.match(/.*(was reset|did not move).*/g).map(
+        (line) => /(group g|cursor or|a reset).*/.exec(line)[0],
+      ).sort(),
+      [
+        "a reset did not move cursor or queue c of topic t",
+        "a reset did not move group g",
+        "cursor or queue c of topic t was reset",
+        "group g was reset",
+      ],
+    );
+  }));

@@ -1,6 +1,10 @@
 /** The operations with which an operator inspects and repairs jobs. */
 import { isCold } from "../../../../core/cold_read.ts";
-import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import {
+  isProglogError,
+  outcomeOf,
+  ProglogError,
+} from "../../../../core/errors.ts";
 import {
   type NewRecord,
   toTimeFields,
@@ -115,8 +119,9 @@ export function jobOperations(dispatcher: Dispatcher): JobOperations {
 }
 
 /**
- * Retries or discards jobs. Callers repeat a request after `not_leader`, and a repetition
- * would change its jobs again, so that error must not follow a write.
+ * Retries or discards jobs. After a write, every error has the outcome "unknown". Callers
+ * repeat a request after `not_leader`, and a repetition would change its jobs again, so
+ * that code must not follow a write either.
  */
 async function executeJobChange(
   raftGroup: RaftGroup,
@@ -129,7 +134,15 @@ async function executeJobChange(
       ? await changeJobsById(raftGroup, options)
       : await new JobChange(raftGroup, options).run();
   } catch (cause) {
-    if (!mayHaveWritten || !isProglogError(cause, "not_leader")) throw cause;
+    if (!mayHaveWritten || !isProglogError(cause)) throw cause;
+    if (cause.code !== "not_leader") {
+      if (outcomeOf(cause) === "unknown") throw cause;
+      throw new ProglogError(
+        cause.code,
+        `${cause.message}; some of the jobs may have changed`,
+        { details: cause.details, outcome: "unknown", cause },
+      );
+    }
     throw new ProglogError(
       "outcome_unknown",
       `The leader changed during the request to ${change.action} jobs, so some or all of them may have changed`,

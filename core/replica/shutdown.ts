@@ -55,6 +55,7 @@ export class Shutdown {
     this.#parts.packs.cancel();
     await this.#parts.repair.stop();
     if (!hasFailed) await this.#parts.requests.drain(this.#loop);
+    if (!hasFailed) this.#parts.archive.warnOfPendingEntries();
     this.#parts.retention.stop();
     await this.#parts.reclaimer.stop();
     this.#loop.stop();

@@ -49,6 +49,12 @@ export class ArchiveManager {
   readonly #handover: ArchiveHandover;
   #tasks: LeaderTasks | undefined;
   #isStopped = false;
+  /** Whether this node has led, and has seen no other leader since. */
+  #isLastLeader = false;
+  /** The last entry that an ended term of this node left in the archive. */
+  #backedUpIndex = 0;
+  /** The last entry that a warning has reported as missing from the archive. */
+  #warnedIndex = 0;
 
   constructor(parts: ArchiveManagerParts) {
     this.#parts = parts;
@@ -65,7 +71,11 @@ export class ArchiveManager {
     const { sections, ownership } = this.#parts;
     if (sections.storage.archive === undefined || this.#isStopped) return;
     const owner = ownership.poll();
-    if (this.#tasks?.isCurrent === false) this.#tasks = undefined;
+    this.#noteLeader();
+    if (this.#tasks?.isCurrent === false) {
+      this.#backedUpIndex = this.#tasks.backedUpIndex;
+      this.#tasks = undefined;
+    }
     this.#handover.poll(this.#tasks?.failure);
     ownership.quorumSync.poll();
     if (this.#tasks !== undefined) return this.#tasks.pollIfUrgent();
@@ -76,6 +86,11 @@ export class ArchiveManager {
       counters: this.#counters,
       quorumSync: ownership.quorumSync,
     });
+  }
+
+  #noteLeader(): void {
+    const { role, leaderId } = this.#parts.loop.leadership;
+    if (leaderId !== undefined) this.#isLastLeader = role === "leader";
   }
 
   /** The state of the backup on this node. It performs no I/O. */
@@ -152,6 +167,38 @@ export class ArchiveManager {
     return this.#tasks?.flush(
       this.#parts.pendingEntries.applied.index,
       FLUSH_TIMEOUT_MS,
+    );
+  }
+
+  /**
+   * Uploads the last entries of a leader that is about to transfer leadership and stop,
+   * because its successor may be stopping too. Returns undefined on other nodes.
+   */
+  flushBeforeTransfer(): Promise<void> | undefined {
+    const { index } = this.#parts.pendingEntries.applied;
+    return this.#tasks?.flush(index, FLUSH_TIMEOUT_MS)
+      .then(() => this.#warnIfMissing(index));
+  }
+
+  /** Warns if the last known leader is this node, and it stops with entries to upload. */
+  warnOfPendingEntries(): void {
+    const { sections, pendingEntries } = this.#parts;
+    if (sections.storage.archive === undefined) return;
+    this.#noteLeader();
+    if (this.#isLastLeader) this.#warnIfMissing(pendingEntries.applied.index);
+  }
+
+  #warnIfMissing(index: number): void {
+    const backedUpIndex = Math.max(
+      this.#backedUpIndex,
+      this.#tasks?.backedUpIndex ?? 0,
+    );
+    if (index <= Math.max(backedUpIndex, this.#warnedIndex)) return;
+    this.#warnedIndex = index;
+    this.#parts.options.watcher.warn?.(
+      "the backup may lack the last committed entries until another leader uploads them",
+      undefined,
+      { last_index: `${index}` },
     );
   }
 

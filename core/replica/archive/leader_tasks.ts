@@ -127,6 +127,11 @@ export class LeaderTasks {
     return this.#parts.term.isCurrent;
   }
 
+  /** The last entry that this term has found in the archive or uploaded, or 0. */
+  get backedUpIndex(): number {
+    return this.#backup.backedUpIndex;
+  }
+
   /** Has an inspection confirm and repair the problems that a check has found. */
   reportProblems(problems: readonly ArchiveProblem[]): void {
     for (const problem of problems) this.#inspector.reportProblem(problem);

@@ -106,6 +106,50 @@ Deno.test("a leader that stops uploads its last entries with --fsync never", asy
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
 
+const LACKS_ENTRIES = /backup may lack the last committed entries/;
+
+Deno.test("a leader that stops uploads its last entries before it transfers leadership", async () => {
+  await using cluster = await ArchiveWorld.create(["a", "b", "c"], {
+    backupIntervalMs: 60_000,
+  });
+  const leader = await cluster.backUp();
+  await cluster.produce(3);
+  // Like a node that is stopping too, the successor uploads nothing.
+  for (const id of cluster.ids) {
+    if (id !== leader.id) cluster.bucket.unreachableFrom.add(id);
+  }
+  await cluster.time.settled(leader.replica.transferBeforeStop());
+  await cluster.world.stop(leader.id);
+  assert.doesNotMatch(leader.warnings.join(), LACKS_ENTRIES);
+  cluster.destroy();
+  assert.deepEqual(await cluster.readRestored(), cluster.values);
+});
+
+for (
+  const [name, prepare] of Object.entries({
+    "as the leader": () => undefined,
+    "after a transfer": (cluster, { replica }) =>
+      cluster.time.settled(replica.transferBeforeStop()),
+    "after it has lost its quorum": async (cluster, { id, replica }) => {
+      for (const other of cluster.ids) {
+        if (other !== id) await cluster.world.stop(other);
+      }
+      await cluster.time.until(() => replica.leadership.role !== "leader");
+    },
+  })
+) {
+  Deno.test(`a node that stops ${name} warns of entries that it could not upload`, async () => {
+    await using cluster = await ArchiveWorld.create(["a", "b", "c"]);
+    const leader = await cluster.backUp();
+    cluster.bucket.isDown = true;
+    await cluster.produce(3);
+    await prepare(cluster, leader);
+    await cluster.world.stop(leader.id);
+    const warnings = leader.warnings.filter((it) => LACKS_ENTRIES.test(it));
+    assert.equal(warnings.length, 1);
+  });
+}
+
 Deno.test("small tail objects are merged", async () => {
   const settings = { backupIntervalMs: 10, archiveKeepMs: 24_000 };
   await using cluster = await ArchiveWorld.create(["a"], settings);

@@ -1,5 +1,6 @@
 /** Restores the positions of the groups, cursors and queues of a restored log. */
 import type { CursorState } from "../../../core/cluster/cursors/cursors.ts";
+import { mayHaveGaps } from "../../../core/cluster/logs/compaction_settings.ts";
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import type { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -7,6 +8,7 @@ import type { OffsetRange } from "../../../core/pack/run.ts";
 import {
   describeCursor,
   describeQueue,
+  parseCursorName,
   parsePartition,
 } from "../../../core/text/vocabulary.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
@@ -40,7 +42,7 @@ export async function restoreReaders(
     // The cursor of a Kafka consumer group can be past the end of its log.
     const offset = Math.max(
       Math.min(queue?.store.startOffset ?? cursor.offset, range.endOffset),
-      range.fromOffset,
+      keepsLostRecords(restore, cursor) ? 0 : range.fromOffset,
     );
     const group = sections.consumerGroups.findByCursorName(cursor.name);
     // A negative offset means that the group has no position. A cursor would give it one.
@@ -61,6 +63,21 @@ export async function restoreReaders(
       holdBytesMax,
     });
   }
+}
+
+/**
+ * Reports whether a reader stays before the first record of the copy, and so keeps its count
+ * of lost records. A group does not, because `auto.offset.reset` could then skip the restored
+ * records. In a log with gaps, the copy cannot tell a lost record from an unused offset.
+ */
+function keepsLostRecords(
+  { sections: { consumerGroups, queues }, log }: ReaderRestore,
+  cursor: CursorState,
+): boolean {
+  const isGroup = consumerGroups.findByCursorName(cursor.name) !== undefined ||
+    parseCursorName(cursor.name) !== undefined;
+  return !isGroup && queues.get(cursor) === undefined &&
+    !isInternalCursor(cursor) && !mayHaveGaps(log);
 }
 
 /**

@@ -65,7 +65,10 @@ import {
   resolvePosition,
   searchPosition,
 } from "./open_cursor.ts";
-import { requireRestoredOrRestorer } from "../logs/restore_gate.ts";
+import {
+  checkNotRestoring,
+  requireRestoredOrRestorer,
+} from "../logs/restore_gate.ts";
 import { previewFeature, withFeature } from "../requests/level_raise.ts";
 import { CURSORS, QUEUES } from "../../../core/cluster/section_tags.ts";
 import {
@@ -95,7 +98,13 @@ export async function putCursor(
   const openedLog = openLog(raftGroup, request.log, call);
   const ref = cursorRef(openedLog, request.name);
   requireRestoredOrRestorer(raftGroup, call, ref.logId);
-  const offset = resolvePosition(openedLog, position);
+  // A restored cursor stays behind the deleted records, which are its count of lost ones.
+  const keepsOffset = position.start === Start.OFFSET &&
+    position.offset < openedLog.log.lowestOffset &&
+    checkNotRestoring(raftGroup.replica, ref.logId) !== undefined;
+  const offset = keepsOffset
+    ? position.offset
+    : resolvePosition(openedLog, position);
   if (isCold(offset)) return offset;
   const { holdBytesMax } = request;
   // A hold can fill the disk, so setting one requires "admin".

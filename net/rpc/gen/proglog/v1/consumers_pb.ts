@@ -38,7 +38,8 @@ export type PutCursorRequest = Message<"proglog.v1.PutCursorRequest"> & {
   name: string;
 
   /**
-   * Start of a new cursor. START_OFFSET below the lowest offset is the lowest offset.
+   * Start of a new cursor. START_OFFSET below the lowest offset is the lowest offset,
+   * unless the log is being restored.
    *
    * @generated from field: log.v1.Start start = 3;
    */

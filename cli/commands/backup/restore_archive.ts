@@ -11,7 +11,10 @@ import {
 import type { RestoreTarget } from "../../../core/archive/restore_plan.ts";
 import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts";
 import { Surveyor } from "../../../core/archive/survey.ts";
-import { getClusterPause } from "../../../core/cluster/logs/retention_pause.ts";
+import {
+  getClusterPause,
+  PAUSE_LABEL,
+} from "../../../core/cluster/logs/retention_pause.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
   type ArchiveRestoreOptions,
@@ -41,7 +44,6 @@ import {
   warnOfOwner,
 } from "../../shared/file_owners.ts";
 import {
-  createReport,
   formatForecast,
   formatRetention,
   type RetentionReport,
@@ -275,7 +277,7 @@ function* formatResult(
   yield* formatRestoredAccess(sections.access);
   yield* formatLost(result);
   if (getClusterPause(sections.logs) === undefined) {
-    yield* formatRetention(toRetentionReport(result));
+    yield* formatRetention({ risks: result.risks, paused: [] });
     yield "warning: retention is not paused, because the topic default has no room for another label";
   } else yield* formatForecast(result.risks);
   if (destination !== undefined) {
@@ -294,12 +296,17 @@ function* formatResult(
   yield "these packs are held; if you discard this directory, remove the hold with `proglog repair claim` on the old cluster";
 }
 
+/**
+ * Returns the forecast, and the logs that have a pause of their own. The agent decides at its
+ * start which other logs stay paused, and may disagree with the forecast.
+ */
 function toRetentionReport(
-  { risks, sections }: ArchiveRestoreResult,
+  { risks, sections: { logs } }: ArchiveRestoreResult,
 ): RetentionReport {
-  return createReport(risks, {
-    isPausable: () => getClusterPause(sections.logs) !== undefined,
-  });
+  const paused = [...logs.ids()]
+    .filter((id) => logs.settings(id)!.labels.has(PAUSE_LABEL))
+    .map((id) => logs.name(id)!);
+  return { risks, paused };
 }
 
 function* formatLost(

@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
 import { encodeAccessCommand } from "../../../../core/cluster/access/access_state.ts";
+import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
+import { LOGS } from "../../../../core/cluster/section_tags.ts";
+import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import { put, token } from "../../../core/cluster/access/entries.ts";
 import { ArchiveWorld, CLUSTER } from "../../../core/archive/archive_world.ts";
 import { proglog } from "../../support/proglog.ts";
@@ -15,6 +18,12 @@ Deno.test("restore URL lists several clusters, and restores the selected one", a
       encodeAccessCommand({ revision: 0, changes: put(token("app", 1)) }),
     ),
   );
+  // The virtual clock is far behind the real one, by which the restore forecasts.
+  const change = { retentionMs: 3_600_000 };
+  await cluster.time.settled(replica.execute({
+    section: LOGS,
+    bytes: encodeLogCommand({ kind: "alter", id: DEFAULT_LOG_ID, change }),
+  }));
   await cluster.backUp();
   const root = Deno.makeTempDirSync();
   try {
@@ -38,6 +47,13 @@ Deno.test("restore URL lists several clusters, and restores the selected one", a
     const restored = await proglog([...args, "--cluster", CLUSTER, "--json"]);
     assert.equal(restored.code, 0, restored.err);
     assert.equal(JSON.parse(restored.out).source_cluster_id, CLUSTER);
+    const { risks, paused } = JSON.parse(restored.out).retention;
+    assert.deepEqual(risks.map(({ log }) => log), ["default"]);
+    assert.deepEqual(
+      paused,
+      [],
+      "Only the agent decides which logs stay paused",
+    );
     assert.deepEqual(JSON.parse(restored.out).access.enabled_users, ["app"]);
     const verified = await proglog(["log", "verify", data]);
     const { records, packs } = JSON.parse(verified.out);

@@ -2,7 +2,7 @@
  * Renders the screen of `proglog cluster top`: the cluster, its nodes, the busiest logs
  * and the cursors with the most lag, fitted to the terminal.
  */
-import { formatAge } from "../../text/times.ts";
+import { formatLastRecord } from "../../shared/last_record.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { formatInteger } from "../../text/units.ts";
 import type { TerminalSize } from "../../../net/os/terminal.ts";
@@ -332,7 +332,7 @@ function formatLogRows(
     previous === undefined ? "..." : formatInteger(logRate(log.name)),
     formatRecords(log),
     formatSize(log.sizeBytes),
-    formatAge(log.appendedMs, timeMs),
+    formatLastRecord(log.appendedMs, [log], timeMs),
   ]);
 }
 

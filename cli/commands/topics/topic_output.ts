@@ -4,7 +4,6 @@ import {
   countWithheld,
   toLogEnds,
 } from "../../../core/cluster/logs/log_ends.ts";
-import { findCopyEvent } from "../../../core/cluster/logs/restore_origin.ts";
 import { formatSize } from "../../../core/text/units.ts";
 import type {
   LogInfo,
@@ -12,9 +11,9 @@ import type {
   TopicDefinition,
   TopicInfo,
 } from "../../../net/client/mod.ts";
+import { formatLastRecord } from "../../shared/last_record.ts";
 import { describeOrigin, isOriginLabel } from "../../shared/restored_topics.ts";
 import { formatTable } from "../../text/table.ts";
-import { formatAge } from "../../text/times.ts";
 import { isCompactionLabel } from "../logs/compaction_options.ts";
 import { formatConfigValue, isCompacted } from "./topic_settings.ts";
 
@@ -124,28 +123,6 @@ export function formatTopicDetails(
     ]),
   ], { width, optional: ["LAST RECORD", "SIZE"] });
   return [...summary, ...formatConfigs(topic), "", ...partitions];
-}
-
-/**
- * Formats the age of the last record of `logs`, which was appended at `appendedMs`. A restore
- * or a copy gives its records new append times, so the age is then labeled with that event.
- */
-function formatLastRecord(
-  appendedMs: number | undefined,
-  logs: readonly LogInfo[] | undefined,
-  nowMs: number,
-): string {
-  const age = formatAge(appendedMs, nowMs);
-  const log = logs?.find((it) => it.appendedMs === appendedMs);
-  if (appendedMs === undefined || log === undefined) return age;
-  const record = {
-    offset: log.nextOffset - 1,
-    appendTimeMs: appendedMs,
-    // Every copied record has a timestamp, and a listing does not read records.
-    hasTimestamp: true,
-  };
-  const event = findCopyEvent(record, log, nowMs);
-  return event === undefined ? age : `${event} ${age}`;
 }
 
 /** Returns the row about a pause of retention, or about the restore that has set it. */

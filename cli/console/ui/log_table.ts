@@ -4,6 +4,11 @@ import { useMemo, useRef } from "preact/hooks";
 import { describePartition } from "../../../core/text/vocabulary.ts";
 import { call } from "./api.ts";
 import {
+  formatLastRecord,
+  isRestoredOrCopied,
+  listPartitions,
+} from "./last_record.ts";
+import {
   createSnapshot,
   type LogOrder,
   type LogsSnapshot,
@@ -17,7 +22,6 @@ import { Sparkline } from "./sparkline.ts";
 import { html } from "./view.ts";
 import {
   containsText,
-  formatAge,
   formatBytes,
   formatCount,
   formatHiddenBytes,
@@ -50,6 +54,8 @@ export interface LogQuery {
 /** A list of logs, and whether more logs exist beyond the limit. */
 export interface LogListing extends LogsSnapshot {
   readonly hasMore: boolean;
+  /** The partitions of each topic. They are listed only if a restore or a copy has written one. */
+  readonly partitions: ReadonlyMap<string, readonly LogInfo[]>;
   /** Whether the search matched only prefixes, because the agent is older than 0.7.0. */
   readonly isPrefixSearch: boolean;
 }
@@ -81,13 +87,21 @@ export function useLogs(
     const pollResult = { logs: logs.slice(0, limit), atMs: Date.now() };
     snapshot.current = createSnapshot(snapshot.current, pollResult);
     const hasMore = logs.length > limit || nextPage !== "" || omittedCount > 0;
-    return { ...snapshot.current, hasMore, isPrefixSearch };
+    // The row of a topic sums its offsets, which do not show whether its last record is restored.
+    const needsPartitions = pollResult.logs.some((log) =>
+      (log.partitionCount ?? 1) > 1 && isRestoredOrCopied(log)
+    );
+    const partitions = Map.groupBy(
+      needsPartitions ? await listPartitions({ contains: search }) : [],
+      ({ name, topic }) => topic ?? name,
+    );
+    return { ...snapshot.current, hasMore, isPrefixSearch, partitions };
   };
   return usePolling(load, POLL_INTERVAL_MS, [search, limit, serverOrder]);
 }
 
 interface Props {
-  readonly snapshot: LogsSnapshot;
+  readonly snapshot: LogListing;
   readonly order: LogOrder;
   readonly onOrderChange: (order: LogOrder) => void;
   readonly rowsMax: number;
@@ -117,7 +131,9 @@ export function LogTable(
       sortLogs(snapshot, order).slice(0, rowsMax).map((log) =>
         html`
           <${LogRow} key=${log.name} log=${log}
-            defaults=${defaults}
+            defaults=${defaults} partitions=${snapshot.partitions.get(
+              log.name,
+            ) ?? []}
             rates=${snapshot.rates.get(log.name) ?? []} />
         `
       ),
@@ -148,10 +164,11 @@ export function LogTable(
 interface RowProps {
   readonly log: LogInfo;
   readonly rates: readonly number[];
+  readonly partitions: readonly LogInfo[];
   readonly defaults: RetentionDefaults | undefined;
 }
 
-function LogRow({ log, rates, defaults }: RowProps) {
+function LogRow({ log, rates, partitions, defaults }: RowProps) {
   const { name, topic, partitionCount = 1 } = log;
   const isMerged = topic === name;
   const view = isMerged ? "topics" : "logs";
@@ -161,6 +178,7 @@ function LogRow({ log, rates, defaults }: RowProps) {
     ? name
     : describePartition(toPartition(log));
   const rate = rates.at(-1);
+  const logs = isMerged && partitionCount > 1 ? partitions : [log];
   const mayHaveGaps = Boolean(log.settings?.compaction);
   return html`
     <tr>
@@ -181,7 +199,7 @@ function LogRow({ log, rates, defaults }: RowProps) {
       <td class="number">${formatBytes(
         Number(log.sizeBytes),
       )}<small>${formatHiddenBytes(log)}</small></td>
-      <td class="number wide">${formatAge(Number(log.appendedMs))}</td>
+      <td class="number wide">${formatLastRecord(log.appendedMs, logs)}</td>
       <td class="wide">${formatRetention(log, defaults)}</td>
     </tr>
   `;

@@ -2,7 +2,6 @@
 import { useState } from "preact/hooks";
 import { call, OLDER_AGENT_MESSAGE } from "./api.ts";
 import {
-  formatAge,
   formatBytes,
   formatCount,
   formatHiddenBytes,
@@ -10,6 +9,11 @@ import {
   pluralize,
 } from "./format.ts";
 import { GroupTable } from "./groups_view.ts";
+import {
+  formatLastRecord,
+  isRestoredOrCopied,
+  listPartitions,
+} from "./last_record.ts";
 import { formatPartitionLink, renderTopicTabs } from "./links.ts";
 import { Menu } from "./menu.ts";
 import type { LogInfo, Partition, Topic } from "./messages.ts";
@@ -48,6 +52,8 @@ type DialogKind = keyof typeof DIALOGS;
 interface TopicState {
   readonly topic: Topic;
   readonly log: LogInfo;
+  /** The logs of the partitions by name, if they are shown and a restore or a copy has written them. */
+  readonly partitionLogs: ReadonlyMap<string, readonly LogInfo[]>;
 }
 
 interface Props {
@@ -103,7 +109,10 @@ async function loadTopic(
   if (!topic.hasTotals) throw new Error(OLDER_AGENT_MESSAGE);
   const { name } = topic;
   const log = await call<LogInfo>("proglog.v1.Logs/Describe", { name });
-  return { topic, log };
+  const logs = request.includePartitions && isRestoredOrCopied(log)
+    ? await listPartitions({ prefix: name })
+    : [];
+  return { topic, log, partitionLogs: Map.groupBy(logs, (it) => it.name) };
 }
 
 function isCompacted({ log }: TopicState): boolean {
@@ -145,7 +154,10 @@ function renderTab(state: TopicState, options: TabOptions) {
       return renderTable({
         label: "Partitions",
         noun: "partition",
-        columns: createPartitionColumns(name, { mayHaveGaps: hasGaps(state) }),
+        columns: createPartitionColumns(name, {
+          mayHaveGaps: hasGaps(state),
+          logs: state.partitionLogs,
+        }),
         items: partitions,
         getKey: ({ partition }) => partition,
       });
@@ -164,7 +176,10 @@ function renderTab(state: TopicState, options: TabOptions) {
 
 function createPartitionColumns(
   topic: string,
-  options: { readonly mayHaveGaps: boolean },
+  options: {
+    readonly mayHaveGaps: boolean;
+    readonly logs: TopicState["partitionLogs"];
+  },
 ): Column<Partition>[] {
   const renderLink = ({ partition }: Partition) =>
     html`<a href=${
@@ -176,7 +191,12 @@ function createPartitionColumns(
     ["Start", "number wide", (item) => formatCount(Number(item.lowestOffset))],
     ["End", "number wide", (item) => formatCount(Number(item.nextOffset))],
     ["Size", "number", (item) => formatBytes(Number(item.sizeBytes))],
-    ["Last record", "number", (item) => formatAge(Number(item.appendedMs))],
+    [
+      "Last record",
+      "number",
+      (item) =>
+        formatLastRecord(item.appendedMs, options.logs.get(item.log) ?? []),
+    ],
   ];
 }
 

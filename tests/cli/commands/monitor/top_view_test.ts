@@ -7,6 +7,7 @@ import {
   sparkline,
   type TopView,
 } from "../../../../cli/commands/monitor/top_view.ts";
+import { ORIGIN_LABEL } from "../../../../core/cluster/logs/restore_origin.ts";
 import type { LogInfo } from "../../../../net/client/mod.ts";
 import { toCursorName } from "../../../../net/group_cursor_names.ts";
 import { create } from "../../../../net/rpc/protobuf.ts";
@@ -222,4 +223,15 @@ Deno.test("renderTop() shows the records of a log with gaps as an upper bound", 
   const text = render({ ...VIEW, current: { ...VIEW.current, logs } });
   assert.match(text, /^a .* <= 5,000 /m);
   assert.doesNotMatch(text, /^bb .*<=/m);
+});
+
+Deno.test("renderTop() labels the time of a restored last record", () => {
+  const restored = { labels: { [ORIGIN_LABEL]: "- 2" }, appendedMs: 6_000 };
+  const current = sample(0, [], [
+    { ...log("old", 2, 100), ...restored },
+    { ...log("used", 3, 100), ...restored },
+  ]);
+  const text = render({ ...VIEW, current, nowMs: 9_000 });
+  assert.match(text, /^old .* restored 3 s ago$/m);
+  assert.match(text, /^used .*B +3 s ago$/m);
 });

@@ -182,7 +182,7 @@ export function listLogQueues(
     log,
     command: `proglog queues --topic ${log}`,
     purpose:
-      "each has its own queue and offsets, and only --topic covers the jobs of all; to list them",
+      "each has its own queue and offsets, so put --topic before the name to cover the jobs of all; to list them",
   };
   return withTopicWarning(client, advice, async () => {
     const queues = client.queues.list(log === undefined ? {} : { log });

@@ -1,10 +1,12 @@
 /**
- * Finds the groups and cursors whose committed position is outside a partition: before its
- * start, or beyond its end. The deleted jobs of a queue are a finding of `queue_health.ts`.
+ * Finds the groups and cursors whose committed position is outside a partition, or soon will
+ * be. The deleted jobs of a queue are a finding of `queue_health.ts`.
  */
+import { isAtRisk, URGENT_LOSS_MS } from "../../../core/cluster/retention/loss_risk.ts";
 import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
+import { formatDuration } from "../../../core/text/units.ts";
 import type { GroupInfo, ProglogClient } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
@@ -24,6 +26,13 @@ const DESCRIBED_GROUPS_MAX = 1_000;
 /** The number of notices of each kind that are kept when the others are only counted. */
 const NOTICES_MAX = 5;
 
+/** The lag of a group or a cursor in one topic. */
+interface Position {
+  readonly reader: Reader;
+  readonly topic: string;
+  readonly lag: Reader["topics"][number]["lag"];
+}
+
 /** The result of a search in the readers. It is partial if the search ends early. */
 interface SearchResult {
   readonly readers: Reader[];
@@ -32,9 +41,9 @@ interface SearchResult {
 }
 
 /**
- * Returns notices about the visible readers that a trim or retention has overtaken, and
- * about the groups that are beyond the end of a partition. It omits what it cannot read
- * in time.
+ * Returns notices about the visible readers that a trim or retention has overtaken or soon
+ * will, and about the groups that are beyond the end of a partition. It omits what it cannot
+ * read in time.
  */
 export async function checkReaders(
   { snapshot: { leader }, options, limit }: SearchScope,
@@ -55,7 +64,8 @@ export async function checkReaders(
         () => search(client, missing.length === 0 ? "all" : "groups"),
       ),
   );
-  return [...limitNotices(listOvertaken(readers)), ...limitNotices(beyondEnd)];
+  const positions = listPositions(readers);
+  return [listOvertaken(positions), listThreatened(positions), beyondEnd].flatMap(limitNotices);
 }
 
 /** Lists and examines the readers. If a request fails, it returns the result so far. */
@@ -131,44 +141,68 @@ async function describeIfExists(
   }
 }
 
-/** Returns a notice for each topic in which a reader was overtaken, the largest loss first. */
-function listOvertaken(readers: readonly Reader[]): Diagnosis[] {
+/** Returns the position of each group and cursor in each of its topics. */
+function listPositions(readers: readonly Reader[]): Position[] {
   return readers
     .filter(({ kind, type }) => kind !== "queue" && type !== "share")
     .flatMap((reader) =>
-      reader.topics.map(({ topic, lag }) => (
-        { reader, topic, count: lag.lostRecords }
-      ))
-    )
-    .filter(({ count }) => count > 0)
-    .sort((a, b) => b.count - a.count)
-    .map(({ reader, topic, count }) => describeOvertaken(reader, topic, count));
+      reader.topics.map(({ topic, lag }) => ({ reader, topic, lag }))
+    );
+}
+
+/** Returns a notice for each position that was overtaken, the largest loss first. */
+function listOvertaken(positions: readonly Position[]): Diagnosis[] {
+  return positions
+    .filter(({ lag }) => lag.lostRecords > 0)
+    .sort((a, b) => b.lag.lostRecords - a.lag.lostRecords)
+    .map(describeOvertaken);
 }
 
 /**
- * Returns the notice about an overtaken reader. `count` is an upper bound, because it
+ * Returns the notice about an overtaken reader. Its count is an upper bound, because it
  * includes offsets without a record. The reader may have read records without committing.
  */
-function describeOvertaken(
-  reader: Reader,
-  topic: string,
-  count: number,
-): Diagnosis {
-  // A cursor that holds the positions of a group is listed under the group's name.
-  const name = formatName(reader);
-  const kind = reader.kind === "cursor" && name === reader.name
-    ? "cursor"
-    : "group";
-  const records = formatRecordCount(count);
+function describeOvertaken({ reader, topic, lag }: Position): Diagnosis {
+  const records = formatRecordCount(lag.lostRecords);
   const describe = formatCommand("topics describe", [topic]);
   return {
-    observation: `${kind} ${
-      quoteName(name)
+    observation: `${
+      describeReader(reader)
     }: a trim or retention has deleted up to ${records} of topic ${topic} that it had not committed`,
     remedy:
       `Check the limits with \`${describe}\`. This notice ends when the reader commits a retained offset, or after \`proglog groups reset\` or \`proglog groups delete\``,
     isNotice: true,
   };
+}
+
+/** Returns a notice for each position that retention is about to overtake, the soonest first. */
+function listThreatened(positions: readonly Position[]): Diagnosis[] {
+  const getLossMs = ({ lag }: Position): number => lag.timeToLossMs ?? Infinity;
+  return positions
+    .filter((it) =>
+      it.lag.lostRecords === 0 && getLossMs(it) < URGENT_LOSS_MS &&
+      isAtRisk(it.lag.ageMs, getLossMs(it))
+    )
+    .sort((a, b) => getLossMs(a) - getLossMs(b))
+    .map((it) => ({
+      observation: `${
+        describeReader(it.reader)
+      }: retention will delete unread records of topic ${it.topic} in about ${
+        formatDuration(getLossMs(it))
+      }, unless it catches up`,
+      remedy: `Start or speed up the reader, or raise the limits with \`${
+        formatCommand("topics set", [it.topic])
+      }\``,
+      isNotice: true,
+    }));
+}
+
+/** Returns the kind and the quoted name of a reader. */
+function describeReader(reader: Reader): string {
+  // A cursor that holds the positions of a group is listed under the group's name.
+  const name = formatName(reader);
+  const isCursor = reader.kind === "cursor" && name === reader.name;
+  return `${isCursor ? "cursor" : "group"} ${quoteName(name)}`;
 }
 
 /** Returns the first notices, and one that counts the others. */

@@ -3,16 +3,14 @@
  * risk, and whether it rises or falls. Every page that warns of data loss uses
  * these rules.
  */
-import { HOUR_MS } from "../../../core/timing/time.ts";
+import {
+  isAtRisk,
+  URGENT_LOSS_MS,
+} from "../../../core/cluster/retention/loss_risk.ts";
 import { maxAge, toAge } from "../../../core/timing/age.ts";
 import { formatCount, formatDuration } from "./format.ts";
 import type { Lag } from "./messages.ts";
 
-/**
- * The share of its lifetime after which an unread record is at risk. A fixed
- * time would always warn about a log with a short retention.
- */
-const AT_RISK_LIFETIME_SHARE = 0.25;
 /** The minimum and maximum number of samples from which a trend is computed. */
 const TREND_SAMPLES = { min: 6, max: 12 };
 
@@ -26,6 +24,8 @@ export interface LagTotals {
   readonly ageMinMs?: number | undefined;
   /** The time until retention deletes a record that is at risk; Infinity if none is. */
   readonly timeToLossMs: number;
+  /** The time until retention deletes any unread record, even one that is not yet at risk. */
+  readonly timeToLimitMs: number;
   /** The number of records that were deleted before they were read. */
   readonly lostRecords: number;
   /** The number of further records that an open transaction withholds, if there are any. */
@@ -68,6 +68,7 @@ export function sumLags(lags: readonly (Lag | undefined)[]): LagTotals {
     bytes: 0,
     ageMs: 0,
     timeToLossMs: Infinity,
+    timeToLimitMs: Infinity,
     lostRecords: 0,
   };
   for (const lag of lags) {
@@ -78,7 +79,8 @@ export function sumLags(lags: readonly (Lag | undefined)[]): LagTotals {
     totals.bytes += Number(lag.bytes);
     totals.lostRecords += Number(lag.lostRecords);
     Object.assign(totals, maxAge(totals, toAge(lag)));
-    if (ageMs >= (ageMs + remainingMs) * AT_RISK_LIFETIME_SHARE) {
+    totals.timeToLimitMs = Math.min(totals.timeToLimitMs, remainingMs);
+    if (isAtRisk(ageMs, remainingMs)) {
       totals.timeToLossMs = Math.min(totals.timeToLossMs, remainingMs);
     }
   }
@@ -114,11 +116,14 @@ export function describeLoss(
   }
   const lossMs = getSoonestLossMs(lag);
   if (lossMs === Infinity) {
-    return lag.unknown ? ["warn", "unknown"] : ["quiet", "no risk"];
+    if (lag.unknown) return ["warn", "unknown"];
+    return lag.timeToLimitMs === Infinity
+      ? ["quiet", "no risk"]
+      : ["quiet", `in ${formatDuration(lag.timeToLimitMs)} if unread`];
   }
   const when = lossMs === 0 ? "imminent" : `in ${formatDuration(lossMs)}`;
   return [
-    lossMs < HOUR_MS ? "bad" : "warn",
+    lossMs < URGENT_LOSS_MS ? "bad" : "warn",
     lossMs < lag.timeToLossMs ? `possibly ${when}` : when,
   ];
 }

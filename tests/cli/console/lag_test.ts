@@ -34,12 +34,12 @@ Deno.test("describeLoss() warns only if the lag puts records at risk", () => {
     "minutes of a week": [
       { ageMs: 4 * MINUTE_MS, timeToLossMs: 7 * DAY_MS },
       "quiet",
-      "no risk",
+      "in 7 days if unread",
     ],
     "seconds of a short retention": [
       { ageMs: 5_000, timeToLossMs: 10 * MINUTE_MS },
       "quiet",
-      "no risk",
+      "in 10 min if unread",
     ],
     "a quarter of the lifetime": [
       { ageMs: 2 * DAY_MS, timeToLossMs: 6 * DAY_MS },
@@ -69,6 +69,7 @@ Deno.test("sumLags() does not compare the age in one log with the retention of a
     bytes: 20,
     ageMs: 30 * DAY_MS,
     timeToLossMs: Infinity,
+    timeToLimitMs: DAY_MS,
     lostRecords: 0,
   });
 });

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { GroupClient } from "../../../net/gateway/kafka/support/group_client.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
 import { TestCluster } from "../../support/cluster.ts";
+import { replace } from "../../support/proglog.ts";
 import { withSecureCluster } from "../../support/secure_cluster.ts";
 
 /** Runs `doctor`, checks that it succeeds, and returns its output on one line. */
@@ -91,3 +92,25 @@ Deno.test("doctor causes no denial for a user who may not see the readers", () =
     const history = await run("doctor history --events");
     assert.doesNotMatch(history.out, /denied a call/);
   }));
+
+Deno.test("doctor reports a reader whose unread records retention will soon delete", async () => {
+  await using cluster = await TestCluster.start();
+  for (const [topic, limit] of [["pay", "20m"], ["mail", "2h"]]) {
+    await cluster.create(topic, "a", "b");
+    await run(cluster, `topics set ${topic} --retention-age ${limit}`);
+    await run(cluster, `groups reset g-${topic} -t ${topic} --to 0 --yes`);
+  }
+  assert.doesNotMatch(await runDoctor(cluster), /will delete/);
+
+  const { now } = Date;
+  await cluster.stop();
+  using cleanup = new DisposableStack();
+  cleanup.defer(replace(Date, "now", () => now() + 10 * 60_000));
+  await cluster.resume();
+  const out = await runDoctor(cluster);
+  assert.match(
+    out,
+    /-- group "g-pay": retention will delete unread records of topic pay in about (9|10) min/,
+  );
+  assert.doesNotMatch(out, /g-mail/);
+});

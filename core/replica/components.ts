@@ -71,13 +71,13 @@ interface RequestLayer extends StorageLayer {
   readonly keyIndexer: KeyIndexer;
   readonly featureGate: FeatureGate;
   readonly commands: TaskCommands;
+  readonly expiryClock: ExpiryClock;
 }
 
 /** Adds the background work on the log. */
 interface LogTaskLayer extends RequestLayer {
   readonly repair: Repair;
   readonly checkpoints: Checkpoints;
-  readonly expiryClock: ExpiryClock;
   readonly reclaimer: SegmentReclaimer;
   readonly retention: Retention;
 }
@@ -202,8 +202,34 @@ function addRequestLayer(
     pendingEntries,
     manifests,
   });
+  const featureGate = new FeatureGate({
+    options,
+    sections,
+    pendingEntries,
+    leadership,
+    fence,
+    loop,
+    proposals,
+  });
+  const commands = new TaskCommands({
+    options,
+    pendingEntries,
+    leadership,
+    proposals,
+    featureGate,
+  });
+  const expiryClock = new ExpiryClock({
+    options,
+    sections,
+    loop,
+    tasks: lower.tasks,
+    reports,
+    space,
+    commands,
+  });
   const reader = new ReplicaReader({
     clock: options.clock,
+    expiryClock,
     scheduler: options.scheduler,
     timeSlicer: options.timeSlicer,
     log,
@@ -224,23 +250,15 @@ function addRequestLayer(
     reader,
     unpackedKeys,
   });
-  const featureGate = new FeatureGate({
-    options,
-    sections,
-    pendingEntries,
-    leadership,
-    fence,
-    loop,
-    proposals,
-  });
-  const commands = new TaskCommands({
-    options,
-    pendingEntries,
-    leadership,
-    proposals,
+  return {
+    ...lower,
+    requests,
+    reader,
+    keyIndexer,
     featureGate,
-  });
-  return { ...lower, requests, reader, keyIndexer, featureGate, commands };
+    commands,
+    expiryClock,
+  };
 }
 
 function addLogTaskLayer(
@@ -273,15 +291,6 @@ function addLogTaskLayer(
     repair,
     onFailure,
   });
-  const expiryClock = new ExpiryClock({
-    options,
-    sections,
-    loop,
-    tasks,
-    reports,
-    space: lower.space,
-    commands: lower.commands,
-  });
   const reclaimer = new SegmentReclaimer({
     options,
     log,
@@ -312,10 +321,10 @@ function addLogTaskLayer(
     proposals: lower.requests.proposals,
     commands: lower.commands,
     reader: lower.reader,
-    expiryClock,
+    expiryClock: lower.expiryClock,
     reclaimer,
   });
-  return { ...lower, repair, checkpoints, expiryClock, reclaimer, retention };
+  return { ...lower, repair, checkpoints, reclaimer, retention };
 }
 
 function addPackTaskLayer(

@@ -49,6 +49,7 @@ import {
   measureSpan,
   type RecordSpan,
 } from "./size_search.ts";
+import { NeighborTimes } from "./neighbor_times.ts";
 import { findOffsetAtTime, type TimeQuery } from "./time_search.ts";
 
 /** Extra buffer space for the entry headers between the requested records. */
@@ -583,6 +584,17 @@ export class RecordReader {
    */
   offsetAtTime(query: TimeQuery): Offset | undefined {
     return findOffsetAtTime(this.#segments, query);
+  }
+
+  /**
+   * Returns a lower bound on the latest append time before an entry, in any log, or 0.
+   * It ignores the times after `nowMs`.
+   */
+  findPrecedingTimeMs(index: LogIndex, nowMs: number): number {
+    const segment = this.#segments.findByIndex(index);
+    return new NeighborTimes(this.#segments, segment, nowMs).findLatestMs(
+      index,
+    );
   }
 
   /** @deprecated Use `clearCursors`. */

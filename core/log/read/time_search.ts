@@ -4,10 +4,11 @@
  * candidate: it is a match unless a later, reliable timestamp shows that it is
  * too old.
  */
-import type { LogId, Offset } from "../../ids.ts";
+import type { LogId, LogIndex, Offset } from "../../ids.ts";
 import { INDEX_INTERVAL_BYTES } from "../../limits.ts";
 import type { IndexRange } from "../index/index_search.ts";
-import { createScanner, findReadStart } from "./read_cursor.ts";
+import { NeighborTimes } from "./neighbor_times.ts";
+import { createScanner, findReadStart, type ReadStart } from "./read_cursor.ts";
 import {
   type LogScanState,
   matchesSample,
@@ -28,6 +29,11 @@ export interface TimeQuery {
   readonly places?: Iterable<IndexRange>;
   /** Whether a record before these ranges is a candidate. */
   readonly followsCandidate?: boolean;
+  /**
+   * Whether the entries were restored from a backup file. A restore appends one log
+   * after another with the original times, so only the times within a log are ordered.
+   */
+  readonly isRestored?: boolean;
   /** Called when imported entries up to an index have proved too old. It may throw. */
   readonly onProgress?: (index: number, scannedBytes: number) => void;
 }
@@ -65,9 +71,9 @@ const NOT_FOUND: SearchProgress = { isFinal: false, offset: undefined };
 /**
  * Returns the offset of a log's first record appended from `fromMs` to `nowMs`.
  * An entry has no reliable time if it is damaged, is stamped in the future, or
- * is stamped long before its predecessors; it is treated as being as recent as
- * the next reliable entry. A timestamp far in the future forces a scan of its
- * segment.
+ * is stamped long before its predecessors in any log; it is treated as being as
+ * recent as the next reliable entry. A timestamp far in the future forces a scan
+ * of its segment.
  */
 export function findOffsetAtTime(
   segments: SegmentSet,
@@ -134,15 +140,9 @@ function searchSegment(
 ): SearchProgress {
   const { logId, fromMs, nowMs, segment, candidate } = query;
   const { fromIndex = 0, limitIndex = Infinity } = query.range;
-  let { reliableTimeMs } = query;
-  const start = findReadStart(segments, segment, (index) => {
-    const earlierTimeMaxMs = index.floorByTime(fromMs)?.timeMaxBeforeMs ?? 0;
-    if (earlierTimeMaxMs < reliableTimeMs - CLOCK_SKEW_MAX_MS) return undefined;
-    reliableTimeMs = Math.max(reliableTimeMs, earlierTimeMaxMs);
-    // Start at the latest reliable timestamp, because entries with wrongly
-    // early timestamps may follow it.
-    return index.floorByTime(earlierTimeMaxMs);
-  });
+  const { start, indexedTimeMs } = findSearchStart(segments, query);
+  // The indexed time may follow the first entries, so `neighbors` is more exact.
+  let reliableTimeMs = query.isRestored ? indexedTimeMs : query.reliableTimeMs;
   const scanner = createScanner(segments, start, {
     bufferBytes: 2 * INDEX_INTERVAL_BYTES,
     isScattered: true,
@@ -159,6 +159,20 @@ function searchSegment(
   let offset = hasOlderRecords ? undefined : candidate;
   let nextOffset = firstSample?.offset;
   let isBackdated = false;
+  const neighbors = query.isRestored
+    ? undefined
+    : new NeighborTimes(segments, segment, nowMs);
+  /** The index of the log's last entry so far, if its timestamp is too early. */
+  let tooEarlyIndex: LogIndex | undefined;
+  /** Returns the candidate, unless another log shows that it is too old. */
+  const confirmCandidate = (): Offset | undefined => {
+    if (tooEarlyIndex === undefined) return offset;
+    const nextMs = neighbors?.findNextMs({
+      index: tooEarlyIndex,
+      fromMs: reliableTimeMs - CLOCK_SKEW_MAX_MS,
+    });
+    return (nextMs ?? Infinity) < fromMs ? undefined : offset;
+  };
   while (true) {
     const step = nextLogHeader(segments, scanState, { segment, scanner });
     if (step.kind === "end") {
@@ -166,7 +180,7 @@ function searchSegment(
       if (isBackdated && offset === undefined) {
         query.onProgress?.(index, scanner.position);
       }
-      return { isFinal: false, offset };
+      return { isFinal: false, offset: confirmCandidate() };
     }
     if (!matchesSample(segments, scanState, { segment, step })) {
       segments.rebuildIndex(segment);
@@ -175,16 +189,25 @@ function searchSegment(
     if (step.kind === "damaged") {
       segments.skipDamage(segment, scanner, step.reason);
       offset ??= nextOffset;
+      tooEarlyIndex = undefined;
       continue;
     }
     const { header } = step;
-    if (header.index >= limitIndex) return { isFinal: false, offset };
+    if (header.index >= limitIndex) {
+      return { isFinal: false, offset: confirmCandidate() };
+    }
     if (header.logId !== logId || header.index < fromIndex) continue;
     const { appendTimeMs, baseOffset, recordCount, imported } = header;
+    if (neighbors && appendTimeMs < fromMs) {
+      const latestMs = neighbors.findLatestMs(header.index);
+      reliableTimeMs = Math.max(reliableTimeMs, latestMs);
+    }
     // A carried entry is a copy of an old entry and keeps its append time, so
     // it may be older than the entries before it.
     const isTooEarly = !header.isCarried &&
       appendTimeMs < reliableTimeMs - CLOCK_SKEW_MAX_MS;
+    if (!isTooEarly) offset = confirmCandidate();
+    tooEarlyIndex = isTooEarly ? header.index : undefined;
     // An original time says nothing about the age of an earlier candidate.
     isBackdated = offset === undefined && !query.followsCandidate &&
       (imported?.originalTimeMs || Infinity) < fromMs;
@@ -199,4 +222,24 @@ function searchSegment(
     }
     nextOffset = baseOffset + recordCount as Offset;
   }
+}
+
+/**
+ * Returns where the scan of a segment starts, and the latest reliable time that the
+ * index shows to be too old.
+ */
+function findSearchStart(
+  segments: SegmentSet,
+  { segment, fromMs, reliableTimeMs }: SegmentQuery,
+): { readonly start: ReadStart; readonly indexedTimeMs: number } {
+  let indexedTimeMs = reliableTimeMs;
+  const start = findReadStart(segments, segment, (index) => {
+    const earlierTimeMaxMs = index.floorByTime(fromMs)?.timeMaxBeforeMs ?? 0;
+    if (earlierTimeMaxMs < reliableTimeMs - CLOCK_SKEW_MAX_MS) return undefined;
+    indexedTimeMs = Math.max(reliableTimeMs, earlierTimeMaxMs);
+    // Start at the latest reliable timestamp, because entries with wrongly
+    // early timestamps may follow it.
+    return index.floorByTime(earlierTimeMaxMs);
+  });
+  return { start, indexedTimeMs };
 }

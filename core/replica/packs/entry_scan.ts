@@ -41,6 +41,7 @@ export interface EntryScanOptions {
    * whose aborted ranges were forgotten.
    */
   readonly onDamage: "fail" | "skip";
+  /** An upper bound on the current time. */
   readonly nowMs: number;
   /**
    * Whether the group was restored from a backup. A restore appends one log after
@@ -63,6 +64,8 @@ export class EntryScan {
   /** The search time of the last entry of each log. */
   readonly #searchTimesMs = new Map<LogId, number>();
   #reliableTimeMs: number;
+  /** Like `reliableTimeMs`, but of all entries, also those before the range. */
+  #precedingTimeMs: number | undefined;
   /** The summaries of consecutive entries, from the start of the last read on. */
   #summaries: readonly EntryHeader[] = [];
 
@@ -98,7 +101,7 @@ export class EntryScan {
 
   /** Returns consecutive entries, or the dead or damaged ones that are to be skipped. */
   #read(fromIndex: number) {
-    const { log, toIndex, onDamage, pause } = this.#options;
+    const { log, toIndex, onDamage, pause, nowMs } = this.#options;
     const wait = pause();
     if (wait !== undefined) return { cold: wait };
     return log.withoutBlocking(() => {
@@ -106,6 +109,10 @@ export class EntryScan {
         from: logIndex(fromIndex),
         countMax: Math.min(READ_ENTRIES_MAX, toIndex - fromIndex + 1),
       };
+      this.#precedingTimeMs ??= log.records.findPrecedingTimeMs(
+        range.from,
+        nowMs,
+      );
       const plan = this.#planRead(this.#getSummaries(range));
       if ("dead" in plan) return plan;
       try {
@@ -191,7 +198,9 @@ export class EntryScan {
   }
 
   #advanceReliableTime({ recordCount, appendTimeMs }: EntryHeader): void {
-    if (recordCount === 0 || appendTimeMs > this.#options.nowMs) return;
+    if (appendTimeMs > this.#options.nowMs) return;
+    this.#precedingTimeMs = Math.max(this.#precedingTimeMs ?? 0, appendTimeMs);
+    if (recordCount === 0) return;
     this.#reliableTimeMs = Math.max(this.#reliableTimeMs, appendTimeMs);
   }
 
@@ -250,6 +259,12 @@ export class EntryScan {
     const isTooEarly = !isCarried &&
       appendTimeMs < previousMs - CLOCK_SKEW_MAX_MS;
     let timeMs = isTooEarly ? Math.floor(nowMs) : appendTimeMs;
+    // In an idle cluster, only commands show that the clock was behind. The leader
+    // commits one every few minutes, so the last is close to the true time.
+    const precedingMs = isCarried || isRestored
+      ? 0
+      : this.#precedingTimeMs ?? 0;
+    if (timeMs < precedingMs - CLOCK_SKEW_MAX_MS) timeMs = precedingMs;
     if (imported?.originalTimeMs) {
       const lastMs = this.#searchTimesMs.get(logId) ??
         manifest.logs.get(logId)?.extents.last?.timeMaxMs ?? 0;

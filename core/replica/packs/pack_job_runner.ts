@@ -15,6 +15,7 @@ import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import { encodeStorageCommand } from "../../cluster/storage/storage_state.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
+import type { CompactionTimes } from "../../pack/compaction/compactor.ts";
 import type { Manifest } from "../../pack/manifest.ts";
 import {
   type EncodedManifest,
@@ -55,6 +56,7 @@ export interface PackJobRunnerParts extends ManifestInstallerParts {
   readonly commands: TaskCommands;
   readonly manifestInstaller: ManifestInstaller;
   readonly backoff: PackJobBackoff;
+  readonly expiryClock: Pick<CompactionTimes, "getStampMs">;
   readonly archive: {
     readonly isChangingAddress: boolean;
     confirmOwnership(prefix: string): Promise<void>;
@@ -233,7 +235,7 @@ export class PackJobRunner {
       toIndex: index,
       onDamage: "fail",
       isRestored: sections.restored.backup !== "",
-      nowMs: this.#parts.options.clock.wallMs(),
+      nowMs: this.#parts.expiryClock.getStampMs(),
       pause,
     });
     const output = fromIndex <= index || job.rewrite !== undefined

@@ -54,6 +54,7 @@ export interface ReaderParts {
   readonly installer: SnapshotInstaller;
   readonly unpackedKeys: UnpackedKeys;
   readonly clock: Clock;
+  readonly expiryClock: { getStampMs(): number };
   readonly scheduler: Scheduler;
   readonly timeSlicer: TimeSlicer;
   /**
@@ -508,9 +509,9 @@ export class ReplicaReader {
 
   /** Returns the first offset at or after a time in the packs or the segments. */
   #searchByTime(logId: LogId, fromMs: number): number | undefined | Cold {
-    const { log, clock, sections, storage } = this.#parts;
-    const nowMs = clock.wallMs();
-    if (fromMs > nowMs) return undefined;
+    const { log, expiryClock, sections, storage } = this.#parts;
+    // This node's clock may be behind, so a later time does not rule out a match.
+    const nowMs = Math.max(expiryClock.getStampMs(), fromMs);
     const startOffset = this.lowestOffset(logId);
     const range = { fromOffset: startOffset, endOffset: Infinity };
     const packed = findPackedOffsetAtTime(
@@ -535,6 +536,7 @@ export class ReplicaReader {
       fromMs,
       nowMs,
       followsCandidate,
+      isRestored: sections.restored.backup !== "",
       places: places.map(({ fromIndex = 0, limitIndex = Infinity }) => (
         { fromIndex: Math.max(fromIndex, resumeIndex), limitIndex }
       )),

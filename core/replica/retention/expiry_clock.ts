@@ -147,6 +147,7 @@ export class ExpiryClock implements CompactionTimes {
     return this.nowMs(ageMs) - ageMs;
   }
 
+  /** Returns an upper bound on the time: the wall clock without its recent steps back. */
   getStampMs(): number {
     return getLatestTimeMs(this.#read().state);
   }

@@ -1,12 +1,13 @@
 /** Tests lookups by time when the wall clock is wrong. */
 import assert from "node:assert/strict";
-import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
+import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
 import { createNextEntry, newLog } from "./support/log_fixture.ts";
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
 const START = Date.UTC(2026, 0, 1);
 const WRONG = Date.UTC(2099, 0, 1);
+const OTHER = 7 as LogId;
 
 /** Creates a log with one entry per append time and small segments. */
 async function logWith(times: readonly number[]) {
@@ -65,3 +66,57 @@ Deno.test("offsetAtTime() treats entries stamped in the future as recent", async
     assert.equal(log.records.offsetAtTime(span), old.length);
   }
 });
+
+/** Creates a log with one segment. The entries of `OTHER` are marked by an array. */
+async function interleavedLogWith(times: readonly (number | [number])[]) {
+  const { log } = await newLog({ segmentBytesMax: 1 << 20 });
+  const nextOffsets = new Map<LogId, number>();
+  for (const time of times) {
+    const [logId, appendTimeMs] = typeof time === "number"
+      ? [DEFAULT_LOG_ID, time]
+      : [OTHER, time[0]];
+    const baseOffset = offset(nextOffsets.get(logId) ?? 0);
+    nextOffsets.set(logId, baseOffset + 1);
+    const fields = { appendTimeMs, logId, baseOffset };
+    log.append(createNextEntry(log, ["x".repeat(150)], fields));
+  }
+  await log.sync();
+  return log;
+}
+
+for (const count of [1, 500]) {
+  /** Returns entries of the other log that were appended at one time. */
+  const others = (timeMs: number) =>
+    Array.from({ length: count }, (): [number] => [timeMs]);
+  const query = { logId: DEFAULT_LOG_ID, nowMs: START + 30 * DAY };
+
+  Deno.test(`offsetAtTime() detects a clock that was behind from ${count} entries of another log`, async () => {
+    const log = await interleavedLogWith([
+      START,
+      ...others(START + DAY),
+      ...others(START + 10 * DAY),
+      START + 7 * DAY,
+    ]);
+    for (const fromMs of [START + 7 * DAY + 1, START + 10 * DAY]) {
+      assert.equal(log.records.offsetAtTime({ ...query, fromMs }), 1);
+      assert.equal(
+        log.records.offsetAtTime({ ...query, fromMs, isRestored: true }),
+        undefined,
+      );
+    }
+  });
+
+  Deno.test(`offsetAtTime() dates a record from a clock that was behind by the next of ${count} entries of another log`, async () => {
+    const log = await interleavedLogWith([
+      ...others(START + 10 * DAY),
+      START + 7 * DAY,
+      [START + 7 * DAY],
+      ...others(START + 11 * DAY),
+      START + 20 * DAY,
+    ]);
+    const find = (fromMs: number) =>
+      log.records.offsetAtTime({ ...query, fromMs });
+    assert.equal(find(START + 11 * DAY), 0);
+    assert.equal(find(START + 11 * DAY + 1), 1);
+  });
+}

@@ -19,6 +19,7 @@ import { ProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { ManifestStore } from "../pack_store/manifest_store.ts";
 import type { PackManager } from "../packs/pack_manager.ts";
+import type { ExpiryClock } from "../retention/expiry_clock.ts";
 import type { Passes } from "../tasks/passes.ts";
 import type { ReplicaOptions } from "../types.ts";
 import type { Backup } from "./backup.ts";
@@ -44,6 +45,7 @@ export interface InspectorParts extends OwnerTerm {
   readonly backup: Backup;
   readonly sweeper: Sweeper;
   readonly passes: Passes;
+  readonly expiryClock: Pick<ExpiryClock, "getStampMs">;
 }
 
 /** The newest range of states that can be restored. */
@@ -109,7 +111,7 @@ export class Inspector {
       chain.fromIndex <= restorable.lastIndex &&
       chain.lastIndex > restorable.lastIndex;
     const { lastIndex } = isContinued ? chain : restorable;
-    if (this.#hasWrongTimes) return { lastIndex };
+    if (this.#hasWrongTimes || this.#isClockBehind) return { lastIndex };
     const { fromMs } = restorable;
     const toMs = isContinued && !this.#isInFuture(chain.toMs)
       ? Math.max(fromMs, chain.toMs)
@@ -122,6 +124,13 @@ export class Inspector {
     const { restorable, ignoredTimeMs } = this.#findings;
     return this.#isInFuture(restorable?.toMs ?? 0) ||
       (ignoredTimeMs !== undefined && !this.#isInFuture(ignoredTimeMs));
+  }
+
+  /** Whether the oldest restore point is in the future only because the clock stepped back. */
+  get #isClockBehind(): boolean {
+    const { ignoredTimeMs } = this.#findings;
+    return ignoredTimeMs !== undefined &&
+      !isInFuture(ignoredTimeMs, this.#parts.expiryClock.getStampMs());
   }
 
   #isInFuture(timeMs: number): boolean {

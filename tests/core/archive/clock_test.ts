@@ -176,3 +176,16 @@ Deno.test("archiveStatus has no restorable time before the first restore point a
   await cluster.time.until(() => getStartMs() !== undefined, 5_000);
   assert.equal(getStartMs(), startMs);
 });
+
+Deno.test("archiveStatus has no restorable time before the first restore point while the clock is behind", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  await cluster.produce(3);
+  const { replica } = await cluster.backUp();
+  const getStartMs = () => replica.archiveStatus.restorableFromMs;
+  await cluster.time.until(() => getStartMs() !== undefined, 120_000);
+  cluster.clockAheadMs = -DAY_MS;
+  await cluster.produce(3);
+  await cluster.backUp();
+  await cluster.time.run(120_000);
+  assert.equal(getStartMs(), undefined);
+});

@@ -276,8 +276,10 @@ async function readLetters(
     const queue = head &&
       sections.queues.get({ logId: log.id, name: head.queue });
     const jobs = queue && histories.get(queue);
-    // An earlier topic with the same name may have left its letters.
-    if (!head || !queue || !jobs || scanned.timeMs < log.createdMs) continue;
+    // An earlier topic with the same name may have left its letters, but only in a log
+    // that is older than this one. In any other, an early time is from a wrong clock.
+    const isInherited = logId < log.id && scanned.timeMs < log.createdMs;
+    if (!head || !queue || !jobs || isInherited) continue;
     const { offset, attempts, reason } = head;
     const history = jobs.get(offset) ?? {};
     const { death } = history;

@@ -107,3 +107,17 @@ Deno.test("queues makes no false claim about restored dead jobs of unknown origi
   );
   assert.match(retry.err, /cannot be matched to the job/);
 });
+
+Deno.test("restore --topic keeps a job dead that died while the clock was behind", async () => {
+  await using cluster = await TestCluster.start();
+  await run(cluster, "topics create mail");
+  {
+    const { now } = Date;
+    using cleanup = new DisposableStack();
+    cleanup.defer(() => Date.now = now);
+    Date.now = () => now() - 600_000;
+    await addDeadJob(cluster, "a");
+  }
+  await run(cluster, "backup take FILE", "backup restore FILE --topic mail=b");
+  assert.match(await run(cluster, "queues failures -t b"), /^0 +a +dead/m);
+});

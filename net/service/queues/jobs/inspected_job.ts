@@ -1,4 +1,5 @@
 /** The description of a job that lookups and listings return, and its forms for ended jobs. */
+import type { JobState as DispatcherState } from "../../../../core/cluster/queues/job_states.ts";
 import type { DeadJob } from "../../../../core/cluster/queues/queues.ts";
 import { JOB_ID_TTL_MS } from "../../../../core/limits.ts";
 import type { NewRecord } from "../../../../core/log/record/record.ts";
@@ -182,4 +183,18 @@ export function describeFinishedJob(
     letter: undefined,
     record: scanned?.record,
   };
+}
+
+/**
+ * Returns the state of an open job that is not running. A job that the dispatcher has
+ * found due stays so, even if the clock steps back to before its due time.
+ */
+export function toWaitingState(
+  { attempts, dueMs }: Pick<InspectedJob, "attempts" | "dueMs">,
+  nowMs: number,
+  dispatcherState?: DispatcherState,
+): JobState {
+  if (attempts > 0) return JobState.RETRYING;
+  const wasDue = dispatcherState === "ready" || dispatcherState === "blocked";
+  return dueMs > nowMs && !wasDue ? JobState.DELAYED : JobState.READY;
 }

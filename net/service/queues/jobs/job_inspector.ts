@@ -69,6 +69,7 @@ import {
   describeDeadJob,
   describeFinishedJob,
   type InspectedJob,
+  toWaitingState,
 } from "./inspected_job.ts";
 import { KeyBlockers } from "./key_blockers.ts";
 import { SUPERSEDED_DUE_MS } from "../outcomes/superseded_jobs.ts";
@@ -751,7 +752,9 @@ export class JobInspector {
     };
     const isRunning = live?.state === "running" || live?.state === "settling";
     const holder = live?.state === "held" ? queue?.absentWorker : live?.worker;
-    const state = isRunning ? JobState.RUNNING : this.#toWaitingState(job);
+    const state = isRunning
+      ? JobState.RUNNING
+      : toWaitingState(job, this.#raftGroup.clock.wallMs(), live?.state);
     const described = {
       ...job,
       state,
@@ -769,7 +772,7 @@ export class JobInspector {
   async describeStoredJob(job: StoredJob): Promise<InspectedJob> {
     const { offset, attempts, reason, dueMs, appendTimeMs } = job;
     const record = decodeRecord(job.record, 0);
-    const state = this.#toWaitingState(job);
+    const state = toWaitingState(job, this.#raftGroup.clock.wallMs());
     const isBlocked = state === JobState.READY &&
       (job.state === "blocked" ||
         await this.#blockers.isBlocked({ offset, record, appendTimeMs }));
@@ -788,13 +791,5 @@ export class JobInspector {
     return limits?.ignoresDelays === 1
       ? 0
       : parseNotBefore(record?.headers ?? []);
-  }
-
-  #toWaitingState(
-    { attempts, dueMs }: Pick<InspectedJob, "attempts" | "dueMs">,
-  ): JobState {
-    if (attempts > 0) return JobState.RETRYING;
-    if (dueMs > this.#raftGroup.clock.wallMs()) return JobState.DELAYED;
-    return JobState.READY;
   }
 }

@@ -3,6 +3,7 @@
  * clock of the machine that runs a command.
  */
 import { isProglogError } from "../../core/errors.ts";
+import type { Age } from "../../core/timing/age.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { printNotice } from "../terminal/output.ts";
@@ -54,14 +55,17 @@ export async function measureClusterSkewMs(
 }
 
 /**
- * Prints a warning if the leader has computed `agesMs` with a wrong clock. It checks the
- * clocks only if an age exceeds a minute, because that takes a request to each node.
+ * Prints a warning if the leader has computed `ages` with a wrong clock. Checking the
+ * clocks takes a request to each node, so it does that only if an age exceeds a minute, or
+ * is unknown, as a clock that is behind makes it.
  */
 export async function warnOfWrongAges(
   options: ClientOptions,
-  agesMs: readonly number[],
+  ages: readonly (Age | undefined)[],
 ): Promise<void> {
-  if (!agesMs.some((ageMs) => ageMs > MINUTE_MS)) return;
+  const isSuspect = (age: Age | undefined): boolean =>
+    age !== undefined && (age.ageMs > MINUTE_MS || age.ageMinMs === 0);
+  if (!ages.some(isSuspect)) return;
   const snapshot = await tryQueryStatus(options, takeClusterSnapshot);
   const warning = describeLeaderClock(snapshot?.nodes ?? []);
   if (warning !== undefined) printNotice(warning);

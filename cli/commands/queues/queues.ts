@@ -132,7 +132,7 @@ function listCommand(): AnyCommand {
         const name = topic ?? log;
         return printEscaped(name ? `no queues on topic ${name}` : "no queues");
       }
-      await warnOfWrongAges(options, queues.map((it) => it.oldest?.ageMs ?? 0));
+      await warnOfWrongAges(options, queues.map((it) => it.oldest));
       const width = outputWidth();
       for (const line of formatQueueTable(queues, width)) printEscaped(line);
       const notices = queues.flatMap(findQueueProblems)

@@ -121,7 +121,7 @@ function listCommand(): AnyCommand {
         nowMs: await readClusterTimeMs(options),
         width: outputWidth(),
       };
-      await warnOfWrongAges(options, readers.map(({ lag }) => lag.ageMs));
+      await warnOfWrongAges(options, readers.map(({ lag }) => lag));
       formatGroupTable(readers, view).forEach(printEscaped);
     });
 }
@@ -147,7 +147,7 @@ function describeCommand(): AnyCommand {
       nowMs: await readClusterTimeMs(options),
       width: outputWidth(),
     };
-    await warnOfWrongAges(options, [group.lag.ageMs]);
+    await warnOfWrongAges(options, [group.lag]);
     formatGroupDetails(group, view).forEach(printEscaped);
   });
 }

@@ -54,7 +54,9 @@ function listCommand(): AnyCommand {
     );
     await warnIfFiltered(options, [toViewPermission("transaction")]);
     if (options.json) return printJson({ transactions: open.map(toJson) });
-    await warnOfWrongAges(options, open.map(({ ageMs }) => ageMs));
+    // The leader reports an age of 0 for a start in its future.
+    const ages = open.map(({ ageMs }) => ({ ageMs, ageMinMs: ageMs }));
+    await warnOfWrongAges(options, ages);
     formatTransactions(open).forEach(printLine);
   });
 }

@@ -1,6 +1,7 @@
 /**
  * Declares the options that accept a relative time, such as "1h". They are parsed with
  * the local clock first, and again before the action if the cluster has another time.
+ * Only the second pass rejects a time in the future, because the local clock may be behind.
  */
 import { DAY_MS } from "../../core/timing/time.ts";
 import type { Parsed } from "../text/units.ts";
@@ -11,10 +12,15 @@ import {
   unwrapParsed,
 } from "../options/options.ts";
 
+/** The end of a local day that is after any time that a user can mean. */
+const FAR_FUTURE = "9000-01-01T23:59:59.999";
+
 /** An option whose value may depend on the current time. */
 class TimeOption<Flags extends string> extends Option<Flags> {
-  /** Parses the argument again. It is set if the argument is a relative time. */
+  /** Parses the argument again. It is set if the result depends on the current time. */
   parseAt: ((nowMs: number) => Parsed<unknown>) | undefined;
+  /** The argument, if it is in the future of the local clock. */
+  futureText: string | undefined;
 }
 
 /** Like `valueOption`, but `parse` also receives the current time. */
@@ -27,11 +33,18 @@ export function timeOption<Flags extends string, T>(
   return option.argParser((text) => {
     const nowMs = Date.now();
     const parsed = parse(text, nowMs);
+    const provisional = parsed.ok
+      ? parsed
+      : parse(text, Date.parse(FAR_FUTURE));
+    const isFuture = !parsed.ok && provisional.ok;
     const earlier = parse(text, nowMs - DAY_MS);
     const isRelative = earlier.ok &&
       JSON.stringify(earlier) !== JSON.stringify(parsed);
-    option.parseAt = isRelative ? (nowMs) => parse(text, nowMs) : undefined;
-    return unwrapParsed(parsed);
+    option.futureText = isFuture ? text : undefined;
+    option.parseAt = isRelative || isFuture
+      ? (nowMs) => parse(text, nowMs)
+      : undefined;
+    return unwrapParsed(isFuture ? provisional : parsed);
   });
 }
 
@@ -45,10 +58,16 @@ export async function resolveRelativeTimes(
   // Most commands need none of these modules, which would slow their start.
   const { readClusterSkewMs } = await import("./cluster_time.ts");
   const skewMs = await readClusterSkewMs(readClientOptions(command));
-  if (skewMs === 0) return;
   for (const option of options) {
+    const { futureText } = option;
+    if (skewMs === 0 && futureText === undefined) continue;
     const parsed = option.parseAt!(Date.now() + skewMs);
-    if (!parsed.ok) return command.error(`${option.long}: ${parsed.message}`);
+    if (!parsed.ok) {
+      const subject = futureText === undefined
+        ? `${option.long}:`
+        : `option '${option.flags}' argument '${futureText}' is invalid.`;
+      return command.error(`${subject} ${parsed.message}`);
+    }
     const name = option.attributeName();
     const source = command.getOptionValueSource(name) ?? "cli";
     command.setOptionValueWithSource(name, parsed.value, source);

@@ -95,12 +95,17 @@ function toIso8601(text: string): string {
  * Returns the parse error for a future time where only past times make sense,
  * such as "23:30" entered shortly after midnight.
  */
-export function futureTimeError(ms: number): Parsed<never> {
+export function futureTimeError(
+  ms: number,
+  { nowMs }: { readonly nowMs: number },
+): Parsed<never> {
   return {
     ok: false,
     message: `${
       formatLocalTime(ms)
-    } is in the future: use a past time, and include the date if it is not today`,
+    } is in the future: use a past time, and include the date if it is not today. The clock shows ${
+      formatLocalSeconds(nowMs)
+    }`,
   };
 }
 

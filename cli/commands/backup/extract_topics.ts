@@ -152,7 +152,8 @@ async function readState(
   const { allowMissingPacks } = options;
   const common = { store, clusterId, target, allowMissingPacks };
   const state = await withProgress((callbacks) => {
-    const readOptions = { ...common, ...callbacks, nowMs: Date.now() };
+    const nowMs = Date.now() + (options.skewMs ?? 0);
+    const readOptions = { ...common, ...callbacks, nowMs };
     const read = target.kind === "latest" ? readDeletedState : readTargetState;
     return read(
       options.client,

@@ -72,6 +72,7 @@ import {
 } from "./backup.ts";
 import type { ArchiveSource } from "./restore_archive.ts";
 import { isArchiveRestore } from "../../shared/archive_restore.ts";
+import { measureClusterSkewMs } from "../../shared/cluster_time.ts";
 import { previewLevelRaise, withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
@@ -291,10 +292,11 @@ async function restoreArchivedTopics(
   }
   const options = readClientOptions(cmd);
   const source = readArchiveSource(url, cmd);
+  const skewMs = await measureClusterSkewMs(options);
   const { extractTopics } = await import("./extract_topics.ts");
   using backup = await withClient(
     options,
-    (client) => extractTopics({ ...source, client, names }),
+    (client) => extractTopics({ ...source, client, names, skewMs }),
   );
   const { disk, path } = backup;
   const contents = await inspectBackup(disk, path);

@@ -64,6 +64,8 @@ export interface ArchiveSource extends ArchiveAddressInput {
   readonly toIndex: number | undefined;
   readonly allowMissingPacks: boolean;
   readonly settings: StoreSettings;
+  /** How far the clock of the connected cluster, if any, is ahead of the local clock. */
+  readonly skewMs?: number;
 }
 
 /** The arguments of the restore of a cluster from an archive. */
@@ -128,11 +130,13 @@ export async function restoreArchive(
 }
 
 /** Returns the state that `--to` or `--to-entry` selects. */
-export function getTarget({ toMs, toIndex }: ArchiveSource): RestoreTarget {
+export function getTarget(
+  { toMs, toIndex, skewMs = 0 }: ArchiveSource,
+): RestoreTarget {
   if (toIndex !== undefined) return { kind: "entry", index: toIndex };
   return toMs === undefined
     ? { kind: "latest" }
-    : { kind: "time", toMs, nowMs: Date.now() };
+    : { kind: "time", toMs, nowMs: Date.now() + skewMs };
 }
 
 /** The options of {@link chooseCluster}. */

@@ -286,7 +286,7 @@ export function parseBefore(
   if (!time.ok) return time;
   return time.value <= nowMs
     ? { ok: true, value: new Date(time.value) }
-    : futureTimeError(time.value);
+    : futureTimeError(time.value, { nowMs });
 }
 
 function formatResult(server: ServerTrimResult): string {

@@ -466,7 +466,7 @@ export function parseSince(
 ): Parsed<number> {
   const time = parseTime(text, nowMs, invalidFormatMessage);
   const isFuture = time.ok && time.value > nowMs + CLOCK_SKEW_MAX_MS;
-  return isFuture ? futureTimeError(time.value) : time;
+  return isFuture ? futureTimeError(time.value, { nowMs }) : time;
 }
 
 /**

@@ -123,3 +123,57 @@ Deno.test("access import keeps the tokens that have expired only by the local cl
     }
     await expect("users token list shop", /valid until/);
   }));
+
+Deno.test("an absolute time is in the future only if it is so for the cluster", async () => {
+  await using cluster = await TestCluster.start();
+  const past = new Date(Date.now() - 1_000).toISOString();
+  const future = new Date(Date.now() + HOUR_MS).toISOString();
+  await cluster.create("pay", "a");
+  using _ = skewLocalClock(-3 * DAY_MS);
+  assert.equal(await run(cluster, `consume -t pay --since ${past}`), "a\n");
+  assert.equal(await run(cluster, `consume -t pay -o @${past}`), "a\n");
+  await run(cluster, `groups reset bill -t pay --to @${past} --yes`);
+  for (
+    const line of [
+      `consume -t pay --since ${future}`,
+      `groups reset bill -t pay --to @${future} --yes`,
+      `topics trim pay --before ${future} --yes`,
+      // A trim uses the earlier clock.
+      `topics trim pay --before ${past} --yes`,
+    ]
+  ) {
+    const { code, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 2, line);
+    assert.match(err, /is invalid\. .* is in the future: .* The clock shows /);
+  }
+});
+
+Deno.test("backup restore --topic --to places the time by the clock of the cluster", async () => {
+  await using cluster = await TestCluster.start();
+  const url = `file://${cluster.directory}/archive`;
+  Deno.mkdirSync(`${cluster.directory}/archive`);
+  await run(cluster, `backup enable --archive ${url}`);
+  await run(cluster, "backup set --backup-every 1s");
+  await cluster.create("pay", "a");
+  const waitForUpload = () =>
+    until(
+      "the backup is current",
+      async () =>
+        /up to date; it can restore/.test(await run(cluster, "backup status")),
+    );
+  await waitForUpload();
+  const to = new Date().toISOString();
+  {
+    // The next entry is appended five minutes after the target.
+    const { now } = Date;
+    using cleanup = new DisposableStack();
+    cleanup.defer(() => Date.now = now);
+    const aheadMs = 5 * 60_000;
+    Date.now = () => now() + aheadMs;
+    await run(cluster, "produce -t pay b");
+    await waitForUpload();
+    using _ = skewLocalClock(-DAY_MS);
+    await run(cluster, `backup restore ${url} --topic pay=old --to ${to}`);
+  }
+  assert.deepEqual(await cluster.values("old"), ["a"]);
+});

@@ -113,7 +113,7 @@ function searchRange(
     updateReliableTime(segment.header.previousTimeMaxMs);
     const timeMaxMs = segments.getTimeMaxMs(segment);
     const candidate = progress.offset;
-    if (timeMaxMs >= fromMs) {
+    if (timeMaxMs >= fromMs || endsTooEarly(segments, { ...query, segment })) {
       progress = searchSegment(segments, {
         ...query,
         segment,
@@ -131,6 +131,20 @@ function searchRange(
     if (progress.isFinal) break;
   }
   return progress;
+}
+
+/**
+ * Reports whether a segment ends the log with a timestamp from a clock that is still
+ * behind. Its latest time is then no upper bound on the true times of its records.
+ */
+function endsTooEarly(
+  segments: SegmentSet,
+  { segment, isRestored }: TimeQuery & { readonly segment: SegmentInfo },
+): boolean {
+  if (isRestored || segment !== segments.active.info) return false;
+  const [last] = segments.summariesFrom(segments.getEndPoint(segment).index, 1);
+  return last !== undefined && !last.isCarried &&
+    last.appendTimeMs < segments.getTimeMaxMs(segment) - CLOCK_SKEW_MAX_MS;
 }
 
 /** Continues a search by scanning one segment. */

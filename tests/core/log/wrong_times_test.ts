@@ -120,3 +120,9 @@ for (const count of [1, 500]) {
     assert.equal(find(START + 11 * DAY + 1), 1);
   });
 }
+
+Deno.test("offsetAtTime() treats the last records as recent while the clock is behind", async () => {
+  const log = await interleavedLogWith([START, [START + 4 * DAY], START + DAY]);
+  const span = { fromMs: START + 5 * DAY, nowMs: START + 6 * DAY };
+  assert.equal(log.records.offsetAtTime({ logId: DEFAULT_LOG_ID, ...span }), 1);
+});

@@ -86,7 +86,10 @@ export function getTrustedTimeMs(state: ClockState, ageMaxMs: number): number {
   return state.wallMs - (ignoredMs > toleratedMs ? ignoredMs : 0);
 }
 
-/** Returns an upper bound on the time: the wall clock without its uncorrected backward jumps. */
+/**
+ * Returns an upper bound on the time: the wall clock without its uncorrected backward
+ * jumps. Replicas apply this formula, so it is permanent.
+ */
 export function getLatestTimeMs(
   { wallMs, forward, backward }: ClockState,
 ): number {

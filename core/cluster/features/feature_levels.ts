@@ -189,6 +189,11 @@ export const FEATURES = {
     version: "0.9.0",
     name: "lifetimes that elections do not shorten",
   },
+  groupClock: {
+    level: 15,
+    version: "0.9.0",
+    name: "an expiry of groups that a slow clock does not hasten",
+  },
   fenceWithoutTransactions: {
     level: 15,
     version: "0.9.0",

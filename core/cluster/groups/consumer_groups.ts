@@ -20,6 +20,7 @@ import type { LogId } from "../../ids.ts";
 import { GENERATION_BYTES_MAX } from "../../limits.ts";
 import { quoteName } from "../../names.ts";
 import type { Steps } from "../../timing/steps.ts";
+import { HOUR_MS } from "../../timing/time.ts";
 import {
   type ConsumerGroupCommand,
   decodeGeneration,
@@ -57,6 +58,7 @@ import type {
   TableSection,
 } from "../replicated_state.ts";
 import type { Holdings } from "../subject_counts.ts";
+import { type ClockState, getLatestTimeMs } from "../trusted_time.ts";
 
 /**
  * The possible results of committing one offset, indexed by their code in the
@@ -79,6 +81,7 @@ export interface ConsumerGroupsParts {
   readonly cursors: Cursors;
   readonly queues: Pick<Queues, "get">;
   readonly features: { readonly level: number };
+  readonly storage: { readonly clock: ClockState | undefined };
   readonly transactions: {
     hasPendingOffset(groupId: string, logId?: LogId): boolean;
     deletePendingOffsets(groupId: string, logIds?: readonly LogId[]): void;
@@ -98,6 +101,11 @@ interface Upload {
   sizeBytes: number;
 }
 
+/**
+ * The largest backward step of the clock that the idle time of a group ignores. Such a step
+ * is usually a correction, and is small next to the expiry. It is permanent.
+ */
+const IGNORED_STEP_MAX_MS = HOUR_MS;
 const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
 const NO_DETAILS: OffsetDetails = { negativeOffset: 0, metadata: "" };
 
@@ -394,7 +402,7 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     }
     const group = existing ?? this.#create(identity);
     this.#setDetails(group, logId, details);
-    group.activeMs = entry.appendTimeMs;
+    this.#markActive(group, entry.appendTimeMs);
     return "done";
   }
 
@@ -479,7 +487,7 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     if (problem) return reject("too_large", `${action}: ${problem}`);
     const group = existing ?? this.#create(identity);
     this.#setGeneration(group, generation);
-    group.activeMs = appendTimeMs;
+    this.#markActive(group, appendTimeMs);
     return SUCCESS;
   }
 
@@ -504,7 +512,7 @@ export class ConsumerGroups implements TableSection, CursorObserver {
   ): void {
     const group = this.#groupsByCursorName.get(cursorName);
     if (group === undefined) return;
-    if (group.activeMs === 0) group.activeMs = appendTimeMs;
+    if (group.activeMs === 0) this.#markActive(group, appendTimeMs);
     else if (this.isIdle(group, idleBeforeMs)) this.#delete(group);
   }
 
@@ -513,7 +521,20 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     const group = this.#groupsByCursorName.get(name);
     if (!group?.offsets.has(logId)) return;
     this.#setDetails(group, logId, NO_DETAILS);
-    group.activeMs = timeMs;
+    this.#markActive(group, timeMs);
+  }
+
+  /**
+   * Restarts the idle time of a group. If the leader's clock has stepped far back, the
+   * step is added, or its correction would make the group expire that much earlier.
+   */
+  #markActive(group: MutableGroup, appendTimeMs: number): void {
+    const { features, storage: { clock } } = this.#parts;
+    const behindMs = clock && features.level >= FEATURES.groupClock.level
+      ? getLatestTimeMs(clock) - clock.wallMs
+      : 0;
+    group.activeMs = appendTimeMs +
+      (behindMs > IGNORED_STEP_MAX_MS ? behindMs : 0);
   }
 
   /** Removes the offset whose cursor was deleted, alone or with its log. */

@@ -16,6 +16,7 @@ import {
   toSectionBytes,
 } from "../../../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../../../core/cluster/sections.ts";
+import { encodeStorageCommand } from "../../../../../core/cluster/storage/storage_state.ts";
 import { DEFAULT_LOG_ID } from "../../../../../core/ids.ts";
 import {
   COMMAND_BYTES_MAX,
@@ -28,6 +29,7 @@ import { toCursorName } from "../../../../../net/group_cursor_names.ts";
 import { saveGeneration } from "../../../../../net/service/kafka/consumer_groups/group_store.ts";
 import { committedEntry } from "../../../../support/committed_entry.ts";
 import { fakeGroup } from "../../../../support/fake_cluster.ts";
+import { createRaiseLevelCommand } from "../../../../../core/cluster/features/feature_state.ts";
 import { ManualScheduler } from "../../../../support/manual_scheduler.ts";
 import { isReadable } from "../../../../support/readable_state.ts";
 import {
@@ -182,6 +184,22 @@ Deno.test("expireGroups() deletes only groups that were empty and idle for 7 day
   const names = [...leader.sections.cursors.values()].map(({ name }) => name);
   assert.deepEqual(names, ["kafka/repeating"]);
 });
+
+for (const level of [14, 15]) {
+  Deno.test(`expireGroups() ${level < 15 ? "trusts" : "corrects"} the time of a commit under a clock that was behind at level ${level}`, async () => {
+    const leader = new Leader();
+    leader.apply(createRaiseLevelCommand({ level, version: "0.9.0" }));
+    leader.nowMs -= 3 * DAY_MS;
+    const backward = [{ sizeMs: 3 * DAY_MS, elapsedMs: 0 }];
+    const state = { wallMs: leader.nowMs, forward: [], backward };
+    leader.apply(encodeStorageCommand({ kind: "clock", state }));
+    await leader.commit("g", 1);
+    leader.nowMs += (3 + 6) * DAY_MS;
+    assert.deepEqual(await expireGroups(leader.group), level < 15 ? ["g"] : []);
+    leader.nowMs += 2 * DAY_MS;
+    assert.deepEqual(await expireGroups(leader.group), level < 15 ? [] : ["g"]);
+  });
+}
 
 /** Applies the command that imports an offset. */
 function applyImport(leader: Leader, id: string, offset: number): void {

@@ -143,7 +143,7 @@ function formatSummary(
   const { holds = [], omittedHoldCount = 0 } = storage.backup ?? {};
   return [
     `archive   ${formatArchive(storage)}`,
-    ...(storage.archive ? formatBackup(storage, nodes) : [])
+    ...(storage.archive ? formatBackup(storage, { nodes, isClockWrong }) : [])
       .map((line, n) => (n === 0 ? "backup" : "").padEnd(10) + line),
     `packs     ${formatPacks(storage)}`,
     ...holds.map((hold) => `held      for ${formatHold(hold)}`),
@@ -175,14 +175,21 @@ export function formatHold(
 /** Returns the lines about the lag of the backup, and the times that it can restore. */
 function formatBackup(
   { archive, backup }: StorageStatus,
-  nodes: readonly NodeSnapshot[],
+  { nodes, isClockWrong }: {
+    readonly nodes: readonly NodeSnapshot[];
+    readonly isClockWrong: boolean;
+  },
 ): string[] {
   if (backup === undefined) return ["unknown without a leader"];
   if (["archive_copy", "archive_foreign"].includes(backup.problem)) {
     const command = `${formatRestoreCommand(archive)} --dry-run`;
     return [`stopped; \`${command}\` shows what the prefix can restore`];
   }
-  if (backup.restorableToMs === 0n) return [formatRestorableRange(backup)];
+  if (backup.restorableToMs === 0n) {
+    return isClockWrong
+      ? ["what it can restore is unknown while a clock is wrong"]
+      : [formatRestorableRange(backup)];
+  }
   // A leader counts the lag from its election at the earliest.
   const bound = backup.error === "" && !backup.isLagPartial ? "" : "at least ";
   const lag = backup.pendingEntries === 0n

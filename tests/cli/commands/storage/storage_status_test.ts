@@ -161,3 +161,20 @@ Deno.test("formatStatus() lists a wiped node once", () => {
   assert.equal(text.match(/^b /gm)?.length, 1);
   assert.doesNotMatch(text, /unreachable/);
 });
+
+Deno.test("formatStatus() blames the leader's clock for unknown restorable times", () => {
+  const storage = { archive: { url: "file:///a" }, backup: {} };
+  const nodes = ["a", "b", "c"].map((name) => ({
+    name,
+    role: name === "a" ? "leader" : "voter",
+    status: create(GetStatusResponseSchema, {
+      nodeName: name,
+      nowMs: BigInt((name === "a" ? 7 : 10) * DAY_MS),
+      storage: name === "a" ? storage : {},
+    }),
+  }));
+  assert.equal(
+    formatStatus({ leader: "a", nodes } as never, 10 * DAY_MS)[1],
+    "backup    what it can restore is unknown while a clock is wrong",
+  );
+});

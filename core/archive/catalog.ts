@@ -189,6 +189,20 @@ export function isInFuture(timeMs: number, nowMs: number): boolean {
   return timeMs > nowMs + CLOCK_SKEW_MAX_MS;
 }
 
+/**
+ * Reports whether a timestamp is in the future only because the clock has stepped back.
+ * `nowMaxMs` is the time without that step.
+ */
+export function isHiddenByStepBack(
+  timeMs: number,
+  { nowMs, nowMaxMs = nowMs }: {
+    readonly nowMs: number;
+    readonly nowMaxMs?: number | undefined;
+  },
+): boolean {
+  return isInFuture(timeMs, nowMs) && !isInFuture(timeMs, nowMaxMs);
+}
+
 /** Lists a cluster's backup, in the reverse order in which it is written. */
 export async function listBackup(
   archive: ClusterArchive,

@@ -92,6 +92,8 @@ export interface VerifyArchiveOptions {
   readonly deep: boolean;
   /** The current time, by which wrong timestamps are recognized. */
   readonly nowMs: number;
+  /** An upper bound on the time, if the clock may have stepped back. */
+  readonly nowMaxMs?: number;
   /**
    * Returns the manifest and the start offsets of a running node. Its archived
    * packs are checked in addition to those of the restore points.

@@ -11,7 +11,7 @@ import {
   getIndexRange,
 } from "../pack/pack_format.ts";
 import { NO_PAUSE, type Pause } from "../pack/run.ts";
-import { describeRanges } from "./catalog.ts";
+import { describeRanges, isHiddenByStepBack } from "./catalog.ts";
 import { readManifest, type Reference } from "./manifests.ts";
 import { getObjectName, isObjectError, type ListedObject } from "./objects.ts";
 import { planRestore } from "./restore_plan.ts";
@@ -66,6 +66,10 @@ class Verification {
     // The cluster may have replaced or swept an object since the first listing.
     if (deep || !isIntact(survey)) survey = await this.#survey();
     const range = survey.restorable.getRanges(nowMs).at(-1);
+    const oldestMs = range?.points[0]?.timeMs ?? 0;
+    const times = isHiddenByStepBack(oldestMs, this.#options)
+      ? undefined
+      : range;
     return {
       problems: await this.#describeProblems(survey),
       restorePointCount: survey.chains.points.length,
@@ -73,8 +77,8 @@ class Verification {
       packCount,
       sizeBytes: sumSizes(checks),
       restorableIndex: range?.lastIndex ?? 0,
-      restorableFromMs: range?.fromMs,
-      restorableToMs: range?.toMs,
+      restorableFromMs: times?.fromMs,
+      restorableToMs: times?.toMs,
     };
   }
 

@@ -33,7 +33,7 @@ export type ArchiveManagerParts =
 /** The options of a check that the replica does not supply itself. */
 type CheckOptions = Omit<
   VerifyArchiveOptions,
-  "clusterId" | "nowMs" | "getCurrent"
+  "clusterId" | "nowMs" | "nowMaxMs" | "getCurrent"
 >;
 
 /** The background tasks of a replica for the archive. */
@@ -149,6 +149,7 @@ export class ArchiveManager {
       ...options,
       clusterId: storage.prefix,
       nowMs: clock.wallMs(),
+      nowMaxMs: this.#parts.expiryClock.getStampMs(),
       getCurrent: () => ({
         stored: manifests.stored,
         starts: sections.logs,

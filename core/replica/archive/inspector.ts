@@ -3,7 +3,11 @@
  * the store, has the backup upload again what is missing, and is the source of the
  * status and of every sweep.
  */
-import { type Catalog, isInFuture } from "../../archive/catalog.ts";
+import {
+  type Catalog,
+  isHiddenByStepBack,
+  isInFuture,
+} from "../../archive/catalog.ts";
 import {
   getObjectName,
   receiptKey,
@@ -128,9 +132,11 @@ export class Inspector {
 
   /** Whether the oldest restore point is in the future only because the clock stepped back. */
   get #isClockBehind(): boolean {
-    const { ignoredTimeMs } = this.#findings;
-    return ignoredTimeMs !== undefined &&
-      !isInFuture(ignoredTimeMs, this.#parts.expiryClock.getStampMs());
+    const { options: { clock }, expiryClock } = this.#parts;
+    return isHiddenByStepBack(this.#findings.ignoredTimeMs ?? 0, {
+      nowMs: clock.wallMs(),
+      nowMaxMs: expiryClock.getStampMs(),
+    });
   }
 
   #isInFuture(timeMs: number): boolean {

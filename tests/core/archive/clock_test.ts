@@ -177,7 +177,7 @@ Deno.test("archiveStatus has no restorable time before the first restore point a
   assert.equal(getStartMs(), startMs);
 });
 
-Deno.test("archiveStatus has no restorable time before the first restore point while the clock is behind", async () => {
+Deno.test("archiveStatus and verifyArchive() make up no restorable times while the clock is behind", async () => {
   await using cluster = await ArchiveWorld.create(["a"]);
   await cluster.produce(3);
   const { replica } = await cluster.backUp();
@@ -188,4 +188,8 @@ Deno.test("archiveStatus has no restorable time before the first restore point w
   await cluster.backUp();
   await cluster.time.run(120_000);
   assert.equal(getStartMs(), undefined);
+  const verification = replica.verifyArchive(cluster.verifyOptions);
+  const report = await cluster.time.settled(verification);
+  assert.equal(report.restorableFromMs, undefined);
+  assert.ok(report.restorableIndex > 0);
 });

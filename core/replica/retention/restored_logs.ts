@@ -27,6 +27,7 @@ import { notLeaderError } from "../errors.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { ReplicaReader } from "../reads/reader.ts";
 import type { TaskCommands } from "../proposals/task_commands.ts";
+import type { ExpiryClock } from "./expiry_clock.ts";
 import type { ReplicaOptions } from "../types.ts";
 
 /** Maximum number of commands in flight. */
@@ -39,6 +40,7 @@ export interface RestoredLogsParts {
   readonly loop: ReplicaLoop;
   readonly commands: TaskCommands;
   readonly reader: ReplicaReader;
+  readonly expiryClock: Pick<ExpiryClock, "getStampMs">;
 }
 
 /** The checker of the pauses that restores have set. */
@@ -128,10 +130,12 @@ export class RestoredLogs {
     log: LogState,
     cursors: readonly CursorState[],
   ): Promise<boolean> {
-    const { options: { clock, retention }, sections, reader } = this.#parts;
+    const { options: { retention }, sections, reader, expiryClock } =
+      this.#parts;
     const { bytesMax = Infinity, ageMaxMs = Infinity } = retention;
-    // The expiry clock takes the age of a backup for a jump, which only delays a deletion.
-    const nowMs = clock.wallMs();
+    // The trusted time takes the age of a backup for a jump, which only delays a deletion,
+    // and so does a wall clock that is behind.
+    const nowMs = expiryClock.getStampMs();
     if (isExpired(log, nowMs)) return true;
     try {
       return log.startOffset < await computeStartOffset(log, {

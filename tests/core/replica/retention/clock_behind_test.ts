@@ -1,5 +1,10 @@
 /** Tests searches by time, retention and packing while a wall clock is behind. */
 import assert from "node:assert/strict";
+import {
+  CONFIRMED,
+  createPauseCommand,
+  UNCHECKED,
+} from "../../../../core/cluster/logs/retention_pause.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { whenWarm } from "../../../../core/cold_read.ts";
 import { DAY_MS, HOUR_MS, MINUTE_MS } from "../../../../core/timing/time.ts";
@@ -40,6 +45,7 @@ async function createCluster(ids: string[]) {
     time,
     replica,
     log,
+    logId,
     behindMs,
     nowMs,
     async append() {
@@ -106,3 +112,18 @@ for (const isPacked of [false, true]) {
     assert.equal(log.lowestOffset, 1);
   });
 }
+
+Deno.test("RestoredLogs keeps a pause that only a clock that is behind would end", async () => {
+  await using cluster = await createCluster(["a"]);
+  const { time, replica, log, logId } = cluster;
+  await cluster.append();
+  await time.settled(replica.execute(createPauseCommand(logId, CONFIRMED)));
+  await cluster.skip(3 * DAY_MS);
+  cluster.behindMs.a = 3 * DAY_MS;
+  await time.settled(replica.execute(createPauseCommand(logId, UNCHECKED)));
+  await cluster.skip(0);
+  cluster.behindMs.a = 0;
+  await cluster.skip(0);
+  await cluster.skip(2 * DAY_MS);
+  assert.equal(log.lowestOffset, 0);
+});

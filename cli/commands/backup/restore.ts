@@ -385,7 +385,8 @@ async function restoreAll(
         contents.sections.features.restoreRequirement,
       ]);
     }
-    const risks = await forecastBackup(input, logs, status);
+    const nowMs = Date.now() + await measureClusterSkewMs(options);
+    const risks = await forecastBackup(input, logs, { status, nowMs });
     const isPausable = (): boolean => canPauseRetention(status);
     const paused = isDryRun ? undefined : await listPaused(client);
     return { retention: createReport(risks, { isPausable, paused }), access };
@@ -633,7 +634,8 @@ async function runSelection(
   const risks = await forecastBackup(
     options,
     selections.map(toRestoredLog),
-    status,
+    // `toRestoredLog` dates the records by the local clock too.
+    { status, nowMs: Date.now() },
   );
   return createReport(risks, {
     isPausable: (log) => pausable.has(log),

@@ -51,9 +51,11 @@ export function canPauseRetention(
 export function forecastBackup(
   backup: Backup,
   logs: readonly BackupLog[],
-  status: GetStatusResponse | undefined,
+  { status, nowMs }: {
+    readonly status: GetStatusResponse | undefined;
+    readonly nowMs: number;
+  },
 ): Promise<RetentionRisk[]> {
-  const nowMs = Date.now();
   const defaults: RetentionLimits = {
     bytesMax: Number(status?.retentionBytes) || Infinity,
     ageMaxMs: Number(status?.retentionMs) || Infinity,

@@ -177,3 +177,22 @@ Deno.test("backup restore --topic --to places the time by the clock of the clust
   }
   assert.deepEqual(await cluster.values("old"), ["a"]);
 });
+
+Deno.test("backup restore forecasts retention by the clock of the cluster", async () => {
+  await using source = await TestCluster.start();
+  const file = `${source.directory}/backup`;
+  await run(source, "topics create pay --retention-age 1h");
+  await run(source, "produce -t pay a");
+  await run(source, `backup take ${file}`);
+
+  const { now } = Date;
+  using cleanup = new DisposableStack();
+  cleanup.defer(() => Date.now = now);
+  Date.now = () => now() + 2 * HOUR_MS;
+  await using target = await TestCluster.start();
+  using _ = skewLocalClock(-DAY_MS);
+  assert.match(
+    await run(target, `backup restore ${file} --dry-run`),
+    /retention would delete .* of topic pay/,
+  );
+});

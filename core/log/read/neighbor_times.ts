@@ -36,11 +36,13 @@ export class NeighborTimes {
   findLatestMs(index: LogIndex): number {
     const samples = this.#segments.getIndex(this.#segment);
     const sample = samples.floorByIndex(index);
-    // A time in the future hides the others in all later samples.
-    const dated = sample && sample.timeMaxBeforeMs > this.#nowMs
-      ? samples.floorByTime(this.#nowMs)
-      : sample;
-    this.#pass(dated?.timeMaxBeforeMs ?? 0);
+    // A time in the future hides the others in all later samples. A search then visits
+    // every later entry of its log, and must not read those of all other logs too.
+    if (sample !== undefined && sample.timeMaxBeforeMs > this.#nowMs) {
+      this.#pass(samples.floorByTime(this.#nowMs)?.timeMaxBeforeMs ?? 0);
+      return this.#latestMs;
+    }
+    this.#pass(sample?.timeMaxBeforeMs ?? 0);
     if (!this.#scanner || this.#scanner.position < (sample?.position ?? 0)) {
       this.#scanner = this.#scanFromSample(index);
     }

@@ -34,7 +34,10 @@ import {
 import { parseDurationMs } from "../../text/units.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
 import { formatSettings, requireClusterStorage } from "./storage_status.ts";
-import { getReferenceTimeMs } from "../../shared/wrong_clocks.ts";
+import {
+  findWrongClocks,
+  getReferenceTimeMs,
+} from "../../shared/wrong_clocks.ts";
 
 /** Creates the `proglog backup enable` command. */
 export function enableCommand(): AnyCommand {
@@ -158,7 +161,8 @@ async function previewSettings(
     return printJson(toPlainJson({ ...settings, lostHistory, done: false }));
   }
   printLine(`would set ${formatSettings(settings)}`);
-  if (lostHistory !== undefined) printLine(formatLostHistory(lostHistory));
+  const loss = describeLoss(snapshot, change);
+  if (loss !== undefined) printLine(loss);
 }
 
 /** Returns the prompt for a change, or no lines if the archive loses no history. */
@@ -167,11 +171,25 @@ async function describeLostHistory(
   change: Partial<StorageSettings>,
 ): Promise<string[]> {
   if (change.archiveKeepMs === undefined) return [];
-  const snapshot = await takeClusterSnapshot(options);
+  const loss = describeLoss(await takeClusterSnapshot(options), change);
+  return loss === undefined ? [] : [loss, "Change --archive-keep?"];
+}
+
+/** Describes the history that the archive would lose by a change, if it may lose any. */
+export function describeLoss(
+  snapshot: ClusterSnapshot,
+  change: Partial<StorageSettings>,
+): string | undefined {
   const lostHistory = findLostHistory(snapshot, change);
-  return lostHistory === undefined
-    ? []
-    : [formatLostHistory(lostHistory), "Change --archive-keep?"];
+  if (lostHistory !== undefined) return formatLostHistory(lostHistory);
+  const { backup, settings } = requireClusterStorage(snapshot);
+  const isUnknown = backup?.restorableFromMs === 0n &&
+    findWrongClocks(snapshot.nodes, Date.now()).size > 0;
+  const isShorter =
+    (change.archiveKeepMs ?? Infinity) < Number(settings?.archiveKeepMs);
+  return isUnknown && isShorter
+    ? "may give up restores to earlier times, which are unknown while a clock is wrong"
+    : undefined;
 }
 
 function findLostHistory(

@@ -10,6 +10,7 @@ import {
   describeDepartures,
   findDepartures,
   findLeaderLoss,
+  findWitnessedMs,
   formatNodesWithVerb,
   type LeaderTerm,
   MEMBER_FAILED,
@@ -72,7 +73,7 @@ export function toLeaderChange(
   timeline: Timeline,
 ): LeaderChange {
   const { previous, current } = terms;
-  const loss = findLeaderLoss(timeline.events, terms);
+  const loss = findLeaderLoss(timeline, terms);
   const fromMs = Math.max(
     previous.timeMs,
     (loss ?? current).timeMs - LOOKBACK_MS,
@@ -128,6 +129,7 @@ export function explainLeaderChange(change: LeaderChange): Explanation[] {
   if (loss === undefined || current.timeMs - loss.timeMs < LEADERLESS_MIN_MS) {
     return [election];
   }
+  if (mayHaveMissedLeader(change, loss)) return explainOwnView(change, loss);
   return [{
     timeMs: loss.timeMs,
     incident: `the cluster had no leader for ${
@@ -137,16 +139,73 @@ export function explainLeaderChange(change: LeaderChange): Explanation[] {
   }, election];
 }
 
+/**
+ * Reports whether other nodes may have had a leader after `loss`, of which no event remains.
+ * The node that logged the loss may have been cut off, and have learned of the leader late.
+ */
+function mayHaveMissedLeader(
+  { previous, current, timeline }: LeaderChange,
+  loss: TimelineEvent,
+): boolean {
+  if (findWitnessedMs(timeline, current.leader) <= loss.timeMs) return false;
+  const startedMs = timeline.startedMs.get(current.leader) ?? Infinity;
+  // A process that started in between cannot have won earlier, but its predecessor can.
+  return startedMs <= loss.timeMs || startedMs > current.timeMs ||
+    current.term > previous.term + 1;
+}
+
+/** Explains a period without a leader, and its end, as the view of the node that logged it. */
+function explainOwnView(
+  change: LeaderChange,
+  loss: TimelineEvent,
+): Explanation[] {
+  const { current, nearbyEvents } = change;
+  const departures = listOwnDepartures(change, loss);
+  const gap = `log lines of ${current.leader} from that time cannot be read`;
+  const absence = departures.length === 0
+    ? "the"
+    : `${describeDepartures(departures)}. The`;
+  const report = nearbyEvents.find(({ message, fields }) =>
+    message === LOG_MESSAGES.leaderChanged &&
+    Number(fields["term"]) === current.term
+  );
+  return [{
+    timeMs: loss.timeMs,
+    incident: `${loss.node} knew no leader for ${
+      formatDuration(current.timeMs - loss.timeMs)
+    }`,
+    cause: `${absence} ${gap}, so other nodes may have had a leader`,
+    ...departures.length === 0 && { isCauseUnknown: true },
+    evidence: [...departures, loss],
+  }, {
+    timeMs: current.timeMs,
+    incident: `${
+      report?.node ?? loss.node
+    } learned that ${current.leader} leads (term ${current.term})`,
+    cause: `the ${gap}`,
+    isCauseUnknown: true,
+    evidence: [],
+  }];
+}
+
+/** Returns the departures that the node of `loss` reported before the next election. */
+function listOwnDepartures(
+  { current, nearbyEvents }: LeaderChange,
+  loss: TimelineEvent,
+): TimelineEvent[] {
+  // In a partition each side reports the other as failed, so use one node's view.
+  const reports = nearbyEvents.filter(({ node, timeMs }) =>
+    node === loss.node && timeMs < current.timeMs
+  );
+  return findDepartures(reports, loss.timeMs);
+}
+
 /** Returns the reason why no leader was elected after `loss`. */
 function findLeaderlessCause(
   change: LeaderChange,
   loss: TimelineEvent,
 ): CauseWithEvidence {
-  // In a partition each side reports the other as failed, so use one node's view.
-  const reports = change.nearbyEvents.filter(({ node, timeMs }) =>
-    node === loss.node && timeMs < change.current.timeMs
-  );
-  const departures = findDepartures(reports, loss.timeMs);
+  const departures = listOwnDepartures(change, loss);
   const nodeCount = 1 + findOtherNodes(change).size;
   if (nodeCount - departures.length < majority(nodeCount)) {
     const cause = `${

@@ -1,6 +1,6 @@
 /** Finds the periods without a leader, and the nodes that were absent from them. */
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
-import type { TimelineEvent } from "./timeline.ts";
+import type { Timeline, TimelineEvent } from "./timeline.ts";
 
 /** A Raft term and its leader. */
 export interface LeaderTerm {
@@ -25,13 +25,13 @@ const DETECTION_DELAY_MS = 30_000;
  * Returns the first event that shows that a term had lost its leader: the leader's
  * step-down, or else a campaign that lasted until the next election. A campaign alone
  * is weak evidence, because an isolated follower also campaigns. It counts only if it
- * succeeded, or if the leader was reported gone.
+ * succeeded, or if the leader was reported gone and the winner has no events from that time.
  */
 export function findLeaderLoss(
-  events: readonly TimelineEvent[],
+  timeline: Timeline,
   { previous, current }: Record<"previous" | "current", LeaderTerm>,
 ): TimelineEvent | undefined {
-  const during = events.filter(({ timeMs }) =>
+  const during = timeline.events.filter(({ timeMs }) =>
     timeMs >= previous.timeMs && timeMs < current.timeMs
   );
   const stepDown = during.findLast(({ message, node }) =>
@@ -48,11 +48,22 @@ export function findLeaderLoss(
       message === LOG_MESSAGES.leaderChanged && node === campaign.node &&
       timeMs > campaign.timeMs
     );
+  const witnessedMs = findWitnessedMs(timeline, current.leader);
   return stepDown ??
     during.find((event) =>
       event.message === LOG_MESSAGES.campaigning && !hasFoundLeader(event) &&
-      (event.node === current.leader || isLeaderGone(event))
+      (event.node === current.leader ||
+        event.timeMs < witnessedMs && isLeaderGone(event))
     );
+}
+
+/** Returns the time from which the timeline has all events of a node, or Infinity. */
+export function findWitnessedMs(
+  { events, startedMs }: Timeline,
+  node: string,
+): number {
+  const firstMs = events.find((event) => event.node === node)?.timeMs;
+  return Math.max(firstMs ?? Infinity, startedMs.get(node) ?? Infinity);
 }
 
 /** Returns the latest departure of each node, unless the node was back by `atMs`. */

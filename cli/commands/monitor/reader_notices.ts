@@ -2,7 +2,10 @@
  * Finds the groups and cursors whose committed position is outside a partition, or soon will
  * be. The deleted jobs of a queue are a finding of `queue_health.ts`.
  */
-import { isAtRisk, URGENT_LOSS_MS } from "../../../core/cluster/retention/loss_risk.ts";
+import {
+  isAtRisk,
+  URGENT_LOSS_MS,
+} from "../../../core/cluster/retention/loss_risk.ts";
 import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -65,7 +68,8 @@ export async function checkReaders(
       ),
   );
   const positions = listPositions(readers);
-  return [listOvertaken(positions), listThreatened(positions), beyondEnd].flatMap(limitNotices);
+  return [listOvertaken(positions), listThreatened(positions), beyondEnd]
+    .flatMap(limitNotices);
 }
 
 /** Lists and examines the readers. If a request fails, it returns the result so far. */

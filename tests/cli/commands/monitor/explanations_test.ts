@@ -726,3 +726,42 @@ Deno.test("explain() says that a crashed leader returned with an empty data dire
   ], { a: 149, b: -1, c: -1 });
   assert.match(last?.cause, /returned with an empty data directory/);
 });
+
+const ISOLATED_LEADER: readonly Line[] = [
+  [10, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+  [14, "a", "member failed", { member: "b" }],
+  [14, "a", "member failed", { member: "c" }],
+];
+
+Deno.test("explain() does not take the view of an isolated node for that of the cluster", () => {
+  const cases: [term: number, started: Started][] = [
+    [2, { a: -1, b: 40, c: 50 }],
+    [2, { a: -1, c: 50 }],
+    // The winner may have led in term 2 before its restart.
+    [3, { a: -1, b: 18, c: 15 }],
+  ];
+  for (const [term, started] of cases) {
+    const explanations = explainAfterFirstElection([
+      ...ISOLATED_LEADER,
+      [20, "a", "leader changed", { leader: "b", term }],
+    ], started).filter(({ incident }) => /leader|leads|took/.test(incident));
+    assert.deepEqual(explanations.map(({ incident }) => incident), [
+      "a knew no leader for 10 s",
+      `a learned that b leads (term ${term})`,
+    ]);
+    assert.match(
+      explanations[0].cause,
+      /^a lost contact with b and c\. .* may have had a leader/,
+    );
+  }
+});
+
+Deno.test("explain() ignores the campaign of an isolated follower while the later winner had a leader", () => {
+  const explanations = explainAfterFirstElection([
+    [5, "b", "member update", { member: "a" }],
+    [10, "c", "standing for election", { term: 1 }],
+    [14, "c", "member failed", { member: "a" }],
+    ...SECOND_ELECTION,
+  ], { a: 120, b: -1, c: -1 });
+  assert.ok(!explanations.some(({ incident }) => /no leader/.test(incident)));
+});

@@ -27,6 +27,9 @@ import {
 import { StatusLine } from "../../terminal/status_line.ts";
 import { formatRestorableRange } from "./storage_status.ts";
 
+const PARTIAL_LOSS_HINT =
+  "  its intact blocks stay readable; `proglog repair accept-loss --dry-run` lists the others";
+
 /** Creates the former `storage verify` command, which takes no file. */
 export function verifyCommand(): AnyCommand {
   const command = defineCommand("verify", {
@@ -117,9 +120,12 @@ function formatProblem(
   problem: ArchiveReport["problems"][number],
   describe: LogDescriber,
 ): string[] {
+  // The ranges cover the whole pack, of which a damaged one may have intact blocks.
+  const isPartial = problem.kind === "damaged" && problem.lost.length > 0;
   return [
     `${problem.kind}: ${problem.message}`,
-    ...formatLostRanges(problem, describe),
+    ...formatLostRanges(problem, describe, isPartial ? "may be lost" : "lost"),
+    ...isPartial ? [PARTIAL_LOSS_HINT] : [],
   ];
 }
 
@@ -127,10 +133,11 @@ function formatProblem(
 export function formatLostRanges(
   { lost, lostRangeCount }: AcceptedLoss,
   describe: LogDescriber,
+  label: "lost" | "may be lost" = "lost",
 ): string[] {
   return [
     ...lost.map(({ log, logId, fromOffset, endOffset }) =>
-      `  lost: offsets ${fromOffset} to ${endOffset - 1} of ${
+      `  ${label}: offsets ${fromOffset} to ${endOffset - 1} of ${
         log === "" ? `the deleted partition with ID ${logId}` : describe(log)
       }`
     ),

@@ -258,6 +258,10 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
   const damaged = await verify("--deep", "--json");
   assert.equal(damaged.code, 1);
   assert.equal(JSON.parse(damaged.out).problems[0].kind, "damaged");
+  assert.match(
+    (await verify("--deep")).out,
+    /^ {2}may be lost: offsets 0 to 2 of topic orders\n.*accept-loss --dry-run/m,
+  );
 
   Deno.removeSync(pack);
   const missing = await verify();

@@ -166,8 +166,10 @@ export async function chooseCluster(
   }
   const connected = chosen === undefined ? await findConnected?.() : undefined;
   if (connected !== undefined && ids.includes(connected)) {
+    const others = ids.filter((id) => id !== connected);
+    const choice = others.length === 1 ? others[0] : "ID";
     printNotice(
-      `the archive holds ${ids.length} clusters; reading ${connected}, the connected one. Select another with --cluster ID`,
+      `the archive holds ${ids.length} clusters; reading ${connected}, the connected one. For a state from before a restore of this cluster, select another with --cluster ${choice}`,
     );
     return connected;
   }

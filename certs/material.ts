@@ -231,7 +231,7 @@ export function findRejectionReason(
   if (nowMs < validFromMs) {
     return `is not valid before ${
       formatIsoTime(validFromMs)
-    }, so this machine's clock may be behind`;
+    }, so this machine's clock is behind, or the issuer's was ahead and it must be issued again`;
   }
   if (use === "server") return undefined;
   const problem = findEncodingProblem(certificate.raw);

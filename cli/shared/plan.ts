@@ -26,7 +26,11 @@ import { formatTable } from "../text/table.ts";
 import { askYesOrNo, type Prompter, TERMINAL_PROMPTER } from "./prompt.ts";
 import { formatFaultTolerance, formatRecordCount } from "../text/units.ts";
 import { isReplaced } from "../options/former_commands.ts";
-import { GROUP_CURSOR_PREFIX, parsePartition, QUEUE_HOLDER } from "../../core/text/vocabulary.ts";
+import {
+  GROUP_CURSOR_PREFIX,
+  parsePartition,
+  QUEUE_HOLDER,
+} from "../../core/text/vocabulary.ts";
 import { formatReaderName } from "./queue_names.ts";
 
 /** Adds --dry-run and --yes. */

@@ -20,5 +20,6 @@ Deno.test("formatLogTable() attributes a last record in the future to a wrong cl
 });
 
 Deno.test("formatAge() of the console attributes a time in the future to a wrong clock", () => {
-  assert.match(formatAge(ROW.appendedMs), WRONG_CLOCK);
+  // It reads the clock, and rounds down.
+  assert.match(formatAge(Date.now() + 3.25 * DAY_MS), WRONG_CLOCK);
 });

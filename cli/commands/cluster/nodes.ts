@@ -26,6 +26,7 @@ import {
   readMode,
   runPlan,
 } from "../../shared/plan.ts";
+import { isDrained } from "../../shared/node_problems.ts";
 import { logOption } from "../../shared/topic_option.ts";
 import {
   printEscaped,
@@ -33,7 +34,11 @@ import {
   printLine,
   printNotice,
 } from "../../terminal/output.ts";
-import { describeAbsentVoters, describeUnfitSuccessors } from "./successors.ts";
+import {
+  describeAbsentVoters,
+  describeRestartRisks,
+  describeUnfitSuccessors,
+} from "./successors.ts";
 
 /** The timeout of the check of the other nodes, so that a slow one does not delay a stop. */
 const SUCCESSOR_TIMEOUT_MS = 2_000;
@@ -108,6 +113,7 @@ export function drainCommand(): AnyCommand {
       }
       const end = cmd.opts().end;
       const mode = readMode(cmd);
+      const wasDrained = end ? await readIsDrained(options) : undefined;
       const { nodeName, leadsStill: isStillLeader, plan } = await withClient(
         options,
         (client) => client.drain({ end, mode }),
@@ -118,14 +124,19 @@ export function drainCommand(): AnyCommand {
         drained: shouldApply && !end,
         leads: isStillLeader,
       };
-      if (!end) await warnOfSuccessors(options, nodeName);
+      if (!end) await warnOfStop(options, nodeName);
       if (options.json) return printPlan(plan, { ...options, extraFields });
+      if (end) {
+        return printEscaped(
+          formatDrainEnd({ nodeName, wasDrained, shouldApply }),
+        );
+      }
       if (!shouldApply) {
-        return formatDrainPlan(plan, { nodeName, end }).forEach((line) =>
+        return formatDrainPlan(plan, nodeName).forEach((line) =>
           printEscaped(line)
         );
       }
-      printEscaped(`${nodeName} is ${end ? "not drained" : "drained"}`);
+      printEscaped(`${nodeName} is drained`);
       const warning = describeMajorityLoss(plan, nodeName);
       if (warning !== undefined) printEscaped(warning);
       for (const remark of plan.remarks) printNotice(remark);
@@ -137,8 +148,34 @@ export function drainCommand(): AnyCommand {
     });
 }
 
-/** Prints a warning for each node that should not take over, if the cluster responds in time. */
-async function warnOfSuccessors(
+/** Reports whether a node is drained. It resolves to undefined if the user may not see that. */
+async function readIsDrained(
+  options: ClientOptions,
+): Promise<boolean | undefined> {
+  try {
+    return isDrained(await withClient(options, (client) => client.status()));
+  } catch (error) {
+    if (isProglogError(error, "permission_denied")) return undefined;
+    throw error;
+  }
+}
+
+/** Formats the result of `drain --end`, or of its dry run. */
+function formatDrainEnd(
+  { nodeName, wasDrained, shouldApply }: {
+    readonly nodeName: string;
+    readonly wasDrained: boolean | undefined;
+    readonly shouldApply: boolean;
+  },
+): string {
+  if (!shouldApply && wasDrained !== false) {
+    return `would return node ${nodeName} to service`;
+  }
+  return `${nodeName} is ${wasDrained ? "no longer" : "not"} drained`;
+}
+
+/** Prints a warning for each risk of stopping a node, if the cluster responds in time. */
+async function warnOfStop(
   options: ClientOptions,
   drained: string,
 ): Promise<void> {
@@ -150,6 +187,7 @@ async function warnOfSuccessors(
       isQuiet: true,
     });
     const warnings = [
+      ...describeRestartRisks(snapshot, drained),
       ...describeAbsentVoters(snapshot, drained),
       ...describeUnfitSuccessors(snapshot, drained, Date.now()),
     ];
@@ -162,11 +200,7 @@ async function warnOfSuccessors(
 }
 
 /** Formats the dry run of a drain. The agent's plan is that of the stop that may follow. */
-function formatDrainPlan(
-  plan: Plan,
-  { nodeName, end }: { readonly nodeName: string; readonly end: boolean },
-): string[] {
-  if (end) return [`would return node ${nodeName} to service`];
+function formatDrainPlan(plan: Plan, nodeName: string): string[] {
   const change =
     `drain node ${nodeName}, which keeps running; if you then stop it:`;
   const warning = describeMajorityLoss(plan, nodeName);

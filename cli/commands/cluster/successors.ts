@@ -1,7 +1,32 @@
-/** Finds the nodes that cannot take over from a drained node, or would harm clients or backups. */
+/** Finds the risks of stopping a drained node: it may not return, or no fit node may take over. */
 import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { hasFullDisk, isDrained } from "../../shared/node_problems.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
+
+/** The flaw that each failed readiness check of certificates shows. */
+const CERTIFICATE_FLAWS: ReadonlyMap<string, string> = new Map([
+  ["certificate_usable", "an unusable certificate file"],
+  ["certificate_valid", "an expired certificate"],
+]);
+
+/**
+ * Returns a warning if the certificates of `drained` would fail after a restart. A running
+ * agent keeps the last usable ones, but a new process has only the files.
+ */
+export function describeRestartRisks(
+  { nodes }: ClusterSnapshot,
+  drained: string,
+): string[] {
+  const checks = nodes.flatMap(({ name, status }) =>
+    name === drained ? status?.failedChecks ?? [] : []
+  );
+  return checks.flatMap(({ name, problem }) => {
+    const flaw = CERTIFICATE_FLAWS.get(name);
+    return flaw === undefined
+      ? []
+      : `${drained} has ${flaw}, so it may not rejoin after a restart (${problem})`;
+  });
+}
 
 /** Returns a warning for each problem that a node other than `drained` would have as the leader. */
 export function describeUnfitSuccessors(

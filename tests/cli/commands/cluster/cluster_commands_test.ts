@@ -2,6 +2,7 @@
  * Tests of `servers`, `members` and `gossip keys` against an in-process agent.
  */
 import assert from "node:assert/strict";
+import { until } from "../../../e2e/support/process.ts";
 import { join } from "node:path";
 import type { AgentOptions } from "../../../../net/agent/agent_config.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
@@ -79,4 +80,21 @@ Deno.test("members shows a lower bound, and drain --end does not imply that the 
   withSecureCluster(async ({ expect }) => {
     await expect("cluster members", /alive( for at least [1-9].*)?$/m);
     await expect("cluster drain --end", / is not drained$/m);
+  }));
+
+Deno.test("drain --end says whether it has ended a drain", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("cluster drain", / is drained$/m);
+    await expect("cluster drain --end --dry-run", /^would return node /m);
+    await expect("cluster drain --end", / is no longer drained$/m);
+    await expect("cluster drain --end --dry-run", / is not drained$/m);
+  }));
+
+Deno.test("drain warns of a certificate file that the agent could not use after a restart", () =>
+  withSecureCluster(async ({ directory, run }) => {
+    const warning = /warning: .* unusable certificate file.*peer\.pem/;
+    const drain = async () => (await run("cluster drain --dry-run")).err;
+    assert.doesNotMatch(await drain(), warning);
+    Deno.writeTextFileSync(`${directory}/peer.pem`, "damaged");
+    await until("the warning", async () => warning.test(await drain()));
   }));

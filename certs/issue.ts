@@ -4,18 +4,13 @@
  */
 import { DAY_MS } from "../core/timing/time.ts";
 import { PEER_URI } from "./subject.ts";
+import { BACKDATING_MS } from "./validation.ts";
 import {
   type CertificatePurpose,
   type CertificateWithKey,
   createCertificate,
   type Issuer,
 } from "./x509.ts";
-
-/**
- * How far certificates are backdated, so that machines with a slow clock accept
- * them immediately.
- */
-const CLOCK_SKEW_MS = 5 * 60_000;
 
 /** Minimum validity period of a CA: ten years. */
 const CA_VALIDITY_DAYS_MIN = 3650;
@@ -33,7 +28,7 @@ export function createCa(
     use: { kind: "ca" },
     hosts: [],
     uris: [],
-    notBeforeMs: nowMs - CLOCK_SKEW_MS,
+    notBeforeMs: nowMs - BACKDATING_MS,
     notAfterMs,
   });
   return { ...ca, notAfterMs };
@@ -85,7 +80,7 @@ export function issueLeaf(
     use,
     hosts: request.hosts ?? [],
     uris: request.role === "peer" ? [PEER_URI] : [],
-    notBeforeMs: request.nowMs - CLOCK_SKEW_MS,
+    notBeforeMs: request.nowMs - BACKDATING_MS,
     notAfterMs: request.notAfterMs,
   }, issuer);
 }

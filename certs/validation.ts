@@ -11,6 +11,12 @@ export const VALIDITY_DAYS_DEFAULT = 365;
 export const VALIDITY_DAYS_MAX = 36_500;
 
 /**
+ * How far certificates are backdated, so that machines with a slow clock accept
+ * them immediately.
+ */
+export const BACKDATING_MS = 5 * 60_000;
+
+/**
  * Throws `invalid_argument` unless every host is a valid host name or IP
  * address.
  */

@@ -55,6 +55,17 @@ export async function measureClusterSkewMs(
 }
 
 /**
+ * Like `measureClusterSkewMs`, but always asks every node. An agent on this machine shares
+ * its clock, so its agreement is no evidence.
+ */
+export async function surveyClusterSkewMs(
+  options: ClientOptions,
+): Promise<number> {
+  const snapshot = await tryQueryStatus(options, takeClusterSnapshot);
+  return getSkewMs(snapshot?.nodes ?? []);
+}
+
+/**
  * Prints a warning if the leader has computed `ages` with a wrong clock. Checking the
  * clocks takes a request to each node, so it does that only if an age exceeds a minute, or
  * is unknown, as a clock that is behind makes it.

@@ -359,6 +359,8 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
     "Check addresses, ports and the network, and start again",
   "cluster gossip unavailable":
     "Run the command again when all nodes are reachable; it is safe to repeat",
+  "certs conflict":
+    "Correct the clock that is wrong, and run this command again",
   "groups conflict": "See its members with `proglog groups describe NAME`",
   "groups not_found":
     "List the groups with `proglog groups`, and the topics with `proglog topics`",

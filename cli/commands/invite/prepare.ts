@@ -18,6 +18,7 @@ import { getEnv, getHostName } from "../../../net/os/process.ts";
 import { findSourceAddress } from "../../../net/os/routes.ts";
 import type { ClientCommand, ClientOptions } from "../../options/options.ts";
 import { formatCommand, quoteForShell } from "../../text/command_line.ts";
+import { warnOfIssuerClock } from "../../shared/issuer_clock.ts";
 import {
   formatWildcard,
   planRestarts,
@@ -72,6 +73,9 @@ export async function prepareNode(
   const hosts = options.hosts.map((host) => host.replace(/^\[|[\].]$/g, ""));
   const addresses = await resolveMachine(hosts);
   const survey = await surveyCluster(command);
+  if (survey.connection) {
+    await warnOfIssuerClock(survey.connection, options.validityDays);
+  }
   const member = survey.nodes.find(({ gossip: { host } }) =>
     addresses.includes(host) && !isLoopback(host)
   );
@@ -260,6 +264,9 @@ export async function prepareClient(
   const directory = configDirectory(getEnv);
   const issuer = readCa(directory);
   const survey = await surveyCluster(command);
+  if (survey.connection) {
+    await warnOfIssuerClock(survey.connection, validityDays);
+  }
   const { nodes, steps, unsaved } = planRestarts(
     survey,
     { via, destinations: [] },

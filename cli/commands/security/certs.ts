@@ -18,11 +18,13 @@ import {
 } from "../../../certs/validation.ts";
 import {
   configDirectory,
+  type PlannedFile,
   type WrittenFile,
 } from "../../../net/auth/security_files.ts";
 import { ifNotExistsOption } from "../../options/if_not_exists.ts";
 import { rotateCommand } from "./certs_rotate.ts";
-import { reconcileWithDefaultCluster } from "./renewed_keys.ts";
+import { checkIssuerClock } from "../../shared/issuer_clock.ts";
+import { findDefaultCluster, reconcileWithCluster } from "./renewed_keys.ts";
 import {
   defineCommand,
   listOption,
@@ -192,10 +194,17 @@ function renewCommand(): AnyCommand {
         const { planRenewal } = await loadPki();
         const directory = resolveConfigDirectory();
         const { host: hosts, validityDays } = options;
-        const files = await reconcileWithDefaultCluster(
+        let files: readonly PlannedFile[] = planRenewal({
           directory,
-          planRenewal({ directory, hosts, validityDays }),
-        );
+          hosts,
+          validityDays,
+        });
+        const cluster = await findDefaultCluster(directory);
+        if (cluster !== undefined) {
+          const action = "renew the certificates";
+          await checkIssuerClock(cluster, { action, validityDays });
+          files = await reconcileWithCluster(cluster, files);
+        }
         writeAtomically(...files);
         printWritten(files, options);
         await warnIfCaExpiresFirst(directory, files);

@@ -5,6 +5,7 @@
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { parseCertificates } from "../../../certs/pem.ts";
+import { VALIDITY_DAYS_DEFAULT } from "../../../certs/validation.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { ProbeMaterial } from "../../../net/auth/rotate_ca.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
@@ -12,6 +13,7 @@ import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { removeUnusedKeys, rotateGossipKey } from "./gossip_keys.ts";
+import { checkIssuerClock } from "../../shared/issuer_clock.ts";
 import { reconcileKeys } from "./renewed_keys.ts";
 import {
   addClientOptions,
@@ -35,6 +37,11 @@ export function rotateCommand(): AnyCommand {
     const rotation = await import("../../../net/auth/rotate_ca.ts");
     const directory = configDirectory(getEnv);
     const servers = await listServerAddresses(cmd);
+    // Every step issues a certificate, if only for a probe.
+    await checkIssuerClock(readClientOptions(cmd), {
+      action: "rotate the CA",
+      validityDays: VALIDITY_DAYS_DEFAULT,
+    });
     for (const name of rotation.listExternalCas(directory)) {
       printNotice(
         `warning: this rotation replaces your own CA "${name}" with one that proglog creates. ` +

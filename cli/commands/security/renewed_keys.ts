@@ -16,6 +16,7 @@ import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { discoverCluster } from "../../../net/settings/discover.ts";
 import { probeAddress } from "../../../net/settings/probe.ts";
+import type { ClientOptions } from "../../options/options.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { toCertificateEntry } from "../access/certificates.ts";
 import { readInstalled } from "../invite/certificates.ts";
@@ -62,16 +63,36 @@ export async function reconcileKeys(
   return files.filter(({ path }) => !skippedPaths.has(path));
 }
 
-/** Calls {@link reconcileKeys} with the configured cluster, if it uses the CA of `directory`. */
-export async function reconcileWithDefaultCluster(
+/**
+ * Returns the options for the configured cluster, which must use the CA of `directory`. If
+ * no agent listens, it warns and returns undefined.
+ */
+export function findDefaultCluster(
   directory: string,
+): Promise<ClientOptions | undefined> {
+  return discover(directory).catch(warnUnchecked);
+}
+
+/** Calls {@link reconcileKeys} with a cluster. If it cannot connect, it warns and returns all files. */
+export async function reconcileWithCluster(
+  options: ClientOptions,
   files: readonly PlannedFile[],
 ): Promise<readonly PlannedFile[]> {
-  await using client = await connect(directory).catch(warnUnchecked);
+  await using client = tryCreateClient(options);
   return client === undefined ? files : await reconcileKeys(client, files);
 }
 
-async function connect(directory: string): Promise<ProglogClient> {
+function tryCreateClient(
+  { addrs, clusterId, tls, bearer, timeoutMs }: ClientOptions,
+): ProglogClient | undefined {
+  try {
+    return createClient({ addrs, clusterId, tls, ...bearer, timeoutMs });
+  } catch (error) {
+    return warnUnchecked(error);
+  }
+}
+
+async function discover(directory: string): Promise<ClientOptions> {
   const { addrs, clusterId, tls, bearer } = await discoverCluster({
     needs: "certificate",
     env: getEnv,
@@ -86,13 +107,14 @@ async function connect(directory: string): Promise<ProglogClient> {
     );
   }
   const caFile = join(directory, SECURITY_FILES.ca.certificate);
-  return createClient({
+  return {
     addrs,
     clusterId,
     tls: { ...tls, caFile },
-    ...bearer,
+    bearer,
     timeoutMs: TIMEOUT_MS,
-  });
+    json: false,
+  };
 }
 
 function warnUnchecked(error: unknown): undefined {

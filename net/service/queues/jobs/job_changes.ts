@@ -39,6 +39,7 @@ const JOBS_MAX = 1_000;
 const DEFAULT_REASON = "discarded by an operator";
 const REPLACED_PROBLEM =
   "a newer job with its ID has replaced it, so it can only be discarded";
+const RESOLVED_PROBLEM = "it is already resolved";
 const SUPERSEDED_PROBLEM =
   "a newer job has replaced it, so it can only finish its attempt or be canceled";
 
@@ -86,6 +87,7 @@ export function checkJobCount(
 /** Returns the reason why a job that has ended cannot be canceled. */
 function describeEnding({ state, isCanceled }: InspectedJob): string {
   if (isCanceled) return "it is already canceled";
+  if (state === JobState.RESOLVED) return RESOLVED_PROBLEM;
   return state === JobState.DEAD
     ? "it is dead. Discard a dead job without dropping it"
     : `it is ${JobState[state].toLowerCase()} now`;
@@ -203,15 +205,22 @@ export class JobChange {
   async #skipEnded(offsets: readonly number[]): Promise<void> {
     for (const offset of offsets) {
       await this.#raftGroup.timeSlicer.yieldIfDue();
-      const job = await this.#inspector.getJob(offset).catch((error) => {
-        // Its record may be deleted, or the caller may not read its dead letter.
-        if (!isProglogError(error) || isRetriable(error, "client")) throw error;
-      });
+      const job = await this.#tryGetJob(offset);
       const isDeleted = offset < this.#inspector.openedLog.log.lowestOffset;
       const reason = isDeleted
         ? "it is not open, and its record was deleted"
         : "it has already ended";
       this.#skip(offset, job ? describeEnding(job) : reason);
+    }
+  }
+
+  /** Returns a job, unless its record is deleted or the caller may not read its dead letter. */
+  async #tryGetJob(offset: number): Promise<InspectedJob | undefined> {
+    try {
+      return await this.#inspector.getJob(offset);
+    } catch (error) {
+      if (!isProglogError(error) || isRetriable(error, "client")) throw error;
+      return undefined;
     }
   }
 
@@ -329,17 +338,21 @@ export class JobChange {
     const { queue, openedLog } = this.#inspector;
     const { signal } = this.#options.call;
     const job = { queue, offset, kind: "outcome" } as const;
+    const outcome = await readEntry(this.#raftGroup, job, signal);
+    const ended = outcome &&
+      addOutcome(describeFinishedJob(offset, undefined), outcome);
     // The deletion of its record must not pass for the loss of a job that has ended.
-    const outcome = offset < openedLog.log.lowestOffset &&
-      await readEntry(this.#raftGroup, job, signal);
-    if (outcome) {
-      return describeEnding(
-        addOutcome(describeFinishedJob(offset, undefined), outcome),
-      );
+    if (ended && (ended.isCanceled || offset < openedLog.log.lowestOffset)) {
+      return describeEnding(ended);
     }
     const death = await readDeath(this.#raftGroup, job, signal);
-    return death?.letter === undefined || queue.deadOffsets.has(offset)
-      ? undefined
+    if (death?.letter === undefined || queue.deadOffsets.has(offset)) {
+      return undefined;
+    }
+    // A job also counts as resolved if its letter cannot be found.
+    const dead = await this.#tryGetJob(offset);
+    return dead?.state === JobState.RESOLVED && dead.letter !== undefined
+      ? RESOLVED_PROBLEM
       : "its record in the topic of dead jobs was discarded or deleted, has stayed under the former name of its topic, or cannot be matched to the job";
   }
 

@@ -10,7 +10,8 @@ import { explainDeletions } from "./change_explanations.ts";
 import { explainStorage } from "./storage_explanations.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 import type { Explanation } from "./explanation.ts";
-import { explainLeaderChange, toLeaderChange } from "./election_causes.ts";
+import { toLeaderChange } from "./election_causes.ts";
+import { explainLeaderChange } from "./leader_change_explanations.ts";
 import {
   explainClockSteps,
   explainRejectedAppends,

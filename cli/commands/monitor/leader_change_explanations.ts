@@ -26,22 +26,102 @@ const LEADERLESS_MIN_MS = 5_000;
 
 /** Explains an election, and the period without a leader before it if that was long. */
 export function explainLeaderChange(change: LeaderChange): Explanation[] {
-  const { previous, current, loss } = change;
-  const incident = previous.leader === current.leader
-    ? `${current.leader} was elected again (term ${current.term})`
-    : `${current.leader} took over from ${previous.leader} (term ${current.term})`;
-  const election = { timeMs: current.timeMs, incident, ...findCause(change) };
+  const { current, loss } = change;
   if (loss === undefined || current.timeMs - loss.timeMs < LEADERLESS_MIN_MS) {
-    return [election];
+    return [explainElection(change)];
   }
-  if (mayHaveMissedLeader(change, loss)) return explainOwnView(change, loss);
+  if (mayHaveMissedLeader(change, loss)) {
+    return [explainOwnView(change, loss), explainUnlinkedElection(change)];
+  }
   return [{
     timeMs: loss.timeMs,
     incident: `the cluster had no leader for ${
       formatDuration(current.timeMs - loss.timeMs)
     }`,
     ...findLeaderlessCause(change, loss),
-  }, election];
+  }, explainElection(change)];
+}
+
+/** Explains an election, and names the winner's predecessor if it is known. */
+function explainElection(change: LeaderChange): Explanation {
+  const { previous, current: { leader, term, timeMs } } = change;
+  // A node that resumes may report a term that has already ended.
+  if (previous.timeMs > timeMs || mayHaveSkippedLeader(change)) {
+    return explainUnlinkedElection(change);
+  }
+  const isLate = isReportedLate(change);
+  const event = previous.leader === leader
+    ? `${isLate ? "had been" : "was"} elected again`
+    : `${isLate ? "had taken" : "took"} over from ${previous.leader}`;
+  return {
+    timeMs,
+    incident: `${leader} ${event}${
+      isLate ? " by this time" : ""
+    } (term ${term})`,
+    ...findCause(change),
+  };
+}
+
+/**
+ * Reports whether another node may have led in the terms between two known leaders. Only
+ * the earlier leader remembers its term, and it may have been paused while they passed.
+ */
+function mayHaveSkippedLeader(change: LeaderChange): boolean {
+  const { previous, current, loss } = change;
+  if (current.term === previous.term + 1) return false;
+  if (current.leader === previous.leader) return false;
+  const hasNoticedLoss = loss?.message === LOG_MESSAGES.steppedDown &&
+    loss.fields["reason"] !== "higher_term";
+  return !hasNoticedLoss &&
+    listReports(change, previous.term).every(({ node }) =>
+      node === previous.leader
+    );
+}
+
+/** Reports whether the first report of an election is from a node that had just resumed. */
+function isReportedLate(change: LeaderChange): boolean {
+  const { current, timeline } = change;
+  if (hasWinnerEvents(change)) return false;
+  const [report] = listReports(change, current.term);
+  return timeline.events.some((event) =>
+    event.node === report?.node && isStallAt(event, current.timeMs)
+  );
+}
+
+/** Reports whether the events of the winner reach back to its election. */
+function hasWinnerEvents(change: LeaderChange): boolean {
+  const { leader, term } = change.current;
+  return listReports(change, term).some(({ node }) => node === leader);
+}
+
+/** Returns the events in which nodes reported the leader of a term, oldest first. */
+function listReports(
+  { timeline }: LeaderChange,
+  term: number,
+): TimelineEvent[] {
+  return timeline.events.filter(({ message, fields }) =>
+    message === LOG_MESSAGES.leaderChanged && Number(fields["term"]) === term
+  );
+}
+
+/** Explains an election that the events do not link to the previous known leader. */
+function explainUnlinkedElection(change: LeaderChange): Explanation {
+  const { previous, current: { leader, term, timeMs } } = change;
+  const unexplained = { timeMs, isCauseUnknown: true, evidence: [] } as const;
+  if (hasWinnerEvents(change)) {
+    return {
+      ...unexplained,
+      incident: `${leader} was elected (term ${term})`,
+      cause:
+        `no log line shows what happened between term ${previous.term}, which ${previous.leader} led, and this election`,
+    };
+  }
+  const [report] = listReports(change, term);
+  return {
+    ...unexplained,
+    incident: `${report?.node} learned that ${leader} leads (term ${term})`,
+    cause: `the log lines of ${leader} from that time cannot be read`,
+  };
 }
 
 /**
@@ -59,38 +139,31 @@ function mayHaveMissedLeader(
     current.term > previous.term + 1;
 }
 
-/** Explains a period without a leader, and its end, as the view of the node that logged it. */
+/** Explains a period without a leader as the view of the node that logged it. */
 function explainOwnView(
   change: LeaderChange,
   loss: TimelineEvent,
-): Explanation[] {
-  const { current, nearbyEvents } = change;
+): Explanation {
+  const { current, timeline } = change;
   const departures = listOwnDepartures(change, loss);
-  const gap = `log lines of ${current.leader} from that time cannot be read`;
   const absence = departures.length === 0
     ? "the"
     : `${describeDepartures(departures)}. The`;
-  const report = nearbyEvents.find(({ message, fields }) =>
-    message === LOG_MESSAGES.leaderChanged &&
-    Number(fields["term"]) === current.term
+  const end = timeline.events.find(({ message, node, timeMs }) =>
+    message === LOG_MESSAGES.leaderChanged && node === loss.node &&
+    timeMs >= current.timeMs
   );
-  return [{
+  const duration = formatDuration((end ?? current).timeMs - loss.timeMs);
+  return {
     timeMs: loss.timeMs,
     incident: `${loss.node} knew no leader for ${
-      formatDuration(current.timeMs - loss.timeMs)
-    }`,
-    cause: `${absence} ${gap}, so other nodes may have had a leader`,
+      end === undefined ? "at least " : ""
+    }${duration}`,
+    cause:
+      `${absence} log lines of ${current.leader} from that time cannot be read, so other nodes may have had a leader`,
     ...departures.length === 0 && { isCauseUnknown: true },
     evidence: [...departures, loss],
-  }, {
-    timeMs: current.timeMs,
-    incident: `${
-      report?.node ?? loss.node
-    } learned that ${current.leader} leads (term ${current.term})`,
-    cause: `the ${gap}`,
-    isCauseUnknown: true,
-    evidence: [],
-  }];
+  };
 }
 
 /** Returns the departures that the node of `loss` reported before the next election. */

@@ -1,0 +1,71 @@
+/** Tests how explain() reports the leader changes that the remaining events show only in part. */
+import assert from "node:assert/strict";
+import { explain } from "../../../../cli/commands/monitor/explanations.ts";
+import type { Line, Started } from "./synthetic_events.ts";
+
+/** Returns the explanations of leader changes after an election that only its winner a remembers. */
+function explainChanges(lines: readonly Line[], started: Started) {
+  const first: Line = [0, "a", "leader changed", { leader: "a", term: 1 }];
+  const events = [first, ...lines].map(([atS, node, message, fields = {}]) => (
+    { timeMs: atS * 1_000, node, message, fields }
+  ));
+  const startedMs = new Map(
+    Object.entries(started).map(([node, atS]) => [node, atS * 1_000]),
+  );
+  return explain({ events, startedMs })
+    .filter(({ incident }) => /leader|leads|over|elected/.test(incident));
+}
+
+const RESUMED_LEADER: readonly Line[] = [
+  [40, "a", "the process stood still", { took_ms: 30_000 }],
+  [40.1, "a", "stepped down", { reason: "higher_term" }],
+];
+
+Deno.test("explain() does not date an election by the time at which a paused node learned of it", () => {
+  const [change] = explainChanges([
+    ...RESUMED_LEADER,
+    [40.2, "a", "leader changed", { leader: "b", term: 2 }],
+  ], { a: -1, b: 50, c: 60 });
+  assert.equal(
+    change.incident,
+    "b had taken over from a by this time (term 2)",
+  );
+  assert.match(change.cause, /^the process of a stalled/);
+});
+
+Deno.test("explain() names no predecessor if the events of the terms in between are lost", () => {
+  const changes = explainChanges([
+    [30, "c", "standing for election", { term: 3, reason: "no leader" }],
+    [30.1, "c", "leader changed", { leader: "c", term: 4 }],
+    ...RESUMED_LEADER,
+    [40.2, "a", "leader changed", { leader: "c", term: 4 }],
+  ], { a: -1, b: 20, c: 29 });
+  assert.deepEqual(changes.map(({ incident }) => incident), [
+    "c was elected (term 4)",
+  ]);
+  assert.ok(changes[0].isCauseUnknown);
+});
+
+Deno.test("explain() reports an election that its winner has logged while another node was isolated", () => {
+  const explainUntil = (...lines: Line[]) =>
+    explainChanges([
+      [10, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+      [30, "b", "leader changed", { leader: "b", term: 3 }],
+      ...lines,
+    ], { a: -1, b: 29, c: 50 }).map(({ incident }) => incident);
+  assert.deepEqual(
+    explainUntil([45, "a", "leader changed", { leader: "b", term: 3 }]),
+    ["a knew no leader for 35 s", "b was elected (term 3)"],
+  );
+  assert.equal(explainUntil()[0], "a knew no leader for at least 20 s");
+});
+
+Deno.test("explain() infers no cause from a term that a paused node reported after the next election", () => {
+  const [election] = explainChanges([
+    [30, "b", "leader changed", { leader: "b", term: 3 }],
+    ...RESUMED_LEADER,
+    [40.2, "a", "leader changed", { leader: "b", term: 2 }],
+  ], { a: -1, b: 29, c: 35 });
+  assert.equal(election.incident, "b was elected (term 3)");
+  assert.ok(election.isCauseUnknown);
+});

@@ -23,6 +23,7 @@ export const LOG_MESSAGES = {
   transferredForCertificate:
     "transferred leadership because a certificate has expired",
   closedUntrustedLink: "closed a connection to another agent",
+  linked: "linked to peer",
   linkFailed: "no link to peer",
   packingFailed: "cannot pack old records",
   packDamaged: "found a missing or damaged pack",

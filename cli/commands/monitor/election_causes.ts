@@ -339,11 +339,19 @@ function detectCrash(change: LeaderChange): CauseWithEvidence | undefined {
 function findRefusal(
   { previous, current, nearbyEvents }: LeaderChange,
 ): TimelineEvent | undefined {
-  return nearbyEvents.findLast(({ message, fields, timeMs }) =>
-    message === LOG_MESSAGES.linkFailed && fields["peer"] === previous.leader &&
-    String(fields["reason"]).includes("the connection was refused") &&
-    timeMs <= current.timeMs + REFUSAL_DELAY_MS_MAX
+  return nearbyEvents.findLast((event) =>
+    isRefusalBy(event, previous.leader) &&
+    event.timeMs <= current.timeMs + REFUSAL_DELAY_MS_MAX
   );
+}
+
+/** Reports whether an event says that the port of `peer` was closed. */
+export function isRefusalBy(
+  { message, fields }: TimelineEvent,
+  peer: string,
+): boolean {
+  return message === LOG_MESSAGES.linkFailed && fields["peer"] === peer &&
+    String(fields["reason"]).includes("the connection was refused");
 }
 
 /**

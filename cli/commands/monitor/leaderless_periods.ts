@@ -18,8 +18,8 @@ export const MEMBER_GONE_MESSAGES: ReadonlySet<string> = new Set([
   MEMBER_FAILED,
   MEMBER_LEFT,
 ]);
-/** The longest time between a campaign and the report that the leader is gone. */
-const DETECTION_DELAY_MS = 30_000;
+/** The longest time between the first sign of a failure and the report that the node is gone. */
+export const DETECTION_DELAY_MS = 30_000;
 
 /**
  * Returns the first event that shows that a term had lost its leader: the leader's

@@ -3,11 +3,12 @@ import { formatDuration } from "../../../core/text/units.ts";
 import { SECOND_MS } from "../../../core/timing/time.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import {
+  DETECTION_DELAY_MS,
   MEMBER_GONE_MESSAGES,
   MEMBER_JOINED,
   MEMBER_LEFT,
 } from "./leaderless_periods.ts";
-import { isStallAt } from "./election_causes.ts";
+import { isRefusalBy, isStallAt } from "./election_causes.ts";
 import type { Explanation } from "./explanation.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 
@@ -44,12 +45,21 @@ export function explainOutages(
       !outage.reports.some((report) => explained.has(report))
     )
     .filter((outage) => !(isBrief(outage) && isOneSided(outage, timeline)))
+    .filter((outage) => !isStale(outage, timeline.events))
     .map((outage) => describeOutage(outage, timeline));
 }
 
 /** Reports whether an outage ended at once, as when a paused node resumes and times out. */
 function isBrief({ start, end }: Outage): boolean {
   return end !== undefined && end.timeMs - start.timeMs < SECOND_MS;
+}
+
+/** Reports whether an outage is only old gossip, which a node received when it resumed. */
+function isStale(outage: Outage, events: readonly TimelineEvent[]): boolean {
+  return isBrief(outage) && !hasReturnedEmpty(outage, events) &&
+    outage.reports.every(({ node, timeMs }) =>
+      events.some((event) => event.node === node && isStallAt(event, timeMs))
+    );
 }
 
 function findOutages(events: readonly TimelineEvent[]): Outage[] {
@@ -133,12 +143,37 @@ function findCause(
   const wasRestarted = end !== undefined &&
     processMs >= start.timeMs - GOSSIP_DELAY_MS &&
     processMs <= end.timeMs + GOSSIP_DELAY_MS;
-  return wasRestarted
-    ? { cause: "its process ended without a shutdown, and was started again" }
-    : {
+  if (!wasRestarted) {
+    return {
       cause: "its process, its machine or its network may have failed",
       isCauseUnknown: true,
     };
+  }
+  // A closed port shows that the network worked, so a shutdown would have been announced.
+  const wasPortClosed = events.some((event) =>
+    isRefusalBy(event, node) && event.timeMs <= start.timeMs &&
+    event.timeMs >= start.timeMs - DETECTION_DELAY_MS &&
+    !isRelinked(event, { events, untilMs: start.timeMs })
+  );
+  return wasPortClosed
+    ? { cause: "its process ended without a shutdown, and was started again" }
+    : {
+      cause:
+        "its process was restarted, but no log line shows whether it or its machine had failed, or it was cut off from the network",
+      isCauseUnknown: true,
+    };
+}
+
+/** Reports whether the node that logged a refused connection had a link to that peer again by `untilMs`. */
+function isRelinked(
+  refusal: TimelineEvent,
+  { events, untilMs }: Pick<Timeline, "events"> & { readonly untilMs: number },
+): boolean {
+  return events.some(({ message, node, fields, timeMs }) =>
+    message === LOG_MESSAGES.linked && node === refusal.node &&
+    fields["peer"] === refusal.fields["peer"] && timeMs > refusal.timeMs &&
+    timeMs <= untilMs
+  );
 }
 
 function hasReturnedEmpty(

@@ -498,6 +498,7 @@ Deno.test("explain() names the user who deleted a topic", () => {
 
 Deno.test("explain() lists the outage of a follower once, and a clock that jumped", () => {
   const lines: Line[] = [
+    [5, "a", "no link to peer", { ...REFUSED, peer: "c" }],
     [10, "a", "member failed", { member: "c" }],
     [11, "b", "member failed", { member: "c" }],
     [60, "a", "member join", { member: "c" }],

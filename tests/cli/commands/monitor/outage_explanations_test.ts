@@ -4,6 +4,7 @@ import { explain } from "../../../../cli/commands/monitor/explanations.ts";
 import {
   explainAfterFirstElection,
   type Line,
+  REFUSED,
   type Started,
 } from "./synthetic_events.ts";
 
@@ -101,6 +102,7 @@ Deno.test("explain() does not date an outage from the earlier report of an isola
     explainAfterFirstElection([
       [10, "a", "member failed", { member: "c" }],
       [11, "c", "member failed", { member: "b" }],
+      [25, "a", "no link to peer", { ...REFUSED, peer: "b" }],
       [30, "a", message, { member: "b" }],
       [50, "a", "member join", { member: "b" }],
       [60, "a", "member join", { member: "c" }],
@@ -130,4 +132,33 @@ Deno.test("explain() does not take a node's isolation for the outage of one that
     explanations.at(-1).incident,
     "c could not reach b for at least 9 min",
   );
+});
+
+Deno.test("explain() does not take a restart during a partition for a crash", () => {
+  const findCause = (...lines: Line[]) =>
+    explainAfterFirstElection([
+      ...lines,
+      [15, "a", "member failed", { member: "c" }],
+      [15, "b", "member failed", { member: "c" }],
+      [40, "a", "member join", { member: "c" }],
+    ], { a: -1, b: -1, c: 30 })[0].cause;
+  const refusal = { ...REFUSED, peer: "c" };
+  assert.match(findCause(), /^its process was restarted, but .* cut off/);
+  assert.match(
+    findCause([10, "a", "no link to peer", refusal]),
+    /^its process ended without a shutdown/,
+  );
+  // The port is also closed while a node that was cut off restarts.
+  assert.match(findCause([29, "a", "no link to peer", refusal]), /cut off/);
+});
+
+Deno.test("explain() does not take the gossip that a resumed node catches up on for an outage", () => {
+  const explanations = explainAfterFirstElection([
+    [40, "c", "the process stood still", { took_ms: 30_000 }],
+    [40.2, "c", "member leave", { member: "b" }],
+    [40.3, "c", "member join", { member: "b" }],
+  ], { a: -1, b: 33, c: -1 });
+  assert.deepEqual(explanations.map(({ incident }) => incident), [
+    "c stalled for at least 30 s",
+  ]);
 });

@@ -15,6 +15,8 @@ import type { Locate } from "./partitions.ts";
 
 /** Log messages that are hidden because other lines describe the same event. */
 const HIDDEN_MESSAGES: ReadonlySet<string> = new Set(["member update"]);
+/** The report that a node does not respond. The reporter may be the one that is cut off. */
+const MEMBER_FAILED = "member failed";
 /**
  * The time window within which identical lines from different nodes are merged.
  */
@@ -43,21 +45,31 @@ export function toEventLines(
   locate: Locate = parsePartition,
 ): EventLine[] {
   const lines: EventLine[] = [];
-  const latestByText = new Map<string, { line: EventLine; index: number }>();
+  const latestByKey = new Map<string, { line: EventLine; index: number }>();
   for (const event of events) {
     const { node, time, message } = event;
     if (HIDDEN_MESSAGES.has(message)) continue;
-    const text = describeEvent(event, locate);
-    const previous = latestByText.get(text);
+    // The reports of a failure are merged, and their text names all reporters.
+    const describe = (nodes: readonly string[]): string =>
+      describeEvent(
+        message === MEMBER_FAILED
+          ? { ...event, node: nodes.join(" and ") }
+          : event,
+        locate,
+      );
+    const key = describe([]);
+    const previous = latestByKey.get(key);
     const isDuplicate = previous !== undefined &&
       !previous.line.nodes.includes(node) &&
       Date.parse(time) - Date.parse(previous.line.time) < MERGE_WINDOW_MS;
-    const line = isDuplicate
-      ? { ...previous.line, nodes: [...previous.line.nodes, node] }
-      : { time, text, nodes: [node], raw: formatRawLine(event) };
+    const nodes = isDuplicate ? [...previous.line.nodes, node] : [node];
+    const first = isDuplicate
+      ? previous.line
+      : { time, raw: formatRawLine(event) };
+    const line = { ...first, text: describe(nodes), nodes };
     const index = isDuplicate ? previous.index : lines.length;
     lines[index] = line;
-    latestByText.set(text, { line, index });
+    latestByKey.set(key, { line, index });
   }
   return lines;
 }
@@ -128,8 +140,8 @@ const EVENT_FORMATTERS: Readonly<Record<string, Formatter>> = {
     `${node} denied a call: ${reason}`,
   "member join": ({ member }) => `${member} is up`,
   "member leave": ({ member }) => `${member} left`,
-  "member failed": ({ member }) => `${member} is unreachable`,
-  "linked to peer": ({ peer }, node) => `${node} is connected to ${peer}`,
+  [MEMBER_FAILED]: ({ member }, node) => `${node} lost contact with ${member}`,
+  [LOG_MESSAGES.linked]: ({ peer }, node) => `${node} is connected to ${peer}`,
   "changing the members": ({ reason }) => `Membership is changing: ${reason}`,
   "bootstrapped a cluster": (_, node) => `${node} bootstrapped the cluster`,
   "role changed": ({ role, term }, node) =>
@@ -138,7 +150,7 @@ const EVENT_FORMATTERS: Readonly<Record<string, Formatter>> = {
 
 const STEP_DOWN_REASONS: Readonly<Record<string, string>> = {
   quorum_lost: "it lost its quorum",
-  higher_term: "another node was elected",
+  higher_term: "it learned of a later term",
   removed: "it was removed from the cluster",
   write_failed: "a disk write failed",
   disk_stalled: "its disk stalled",

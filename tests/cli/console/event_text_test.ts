@@ -108,3 +108,26 @@ Deno.test("describeEvent() names the topic or the groups of a change", () => {
     assert.equal(describe(LOG_MESSAGES.adminCall, fields), expected);
   }
 });
+
+Deno.test("toEventLines() says which nodes have lost contact, because they may be the isolated ones", () => {
+  const report = (node: string, member: string) => (
+    { ...NODE, node, message: "member failed", fields: { member } }
+  );
+  const lines = toEventLines([
+    report("a", "c"),
+    report("c", "a"),
+    report("b", "c"),
+  ]);
+  assert.deepEqual(lines.map(({ text }) => text), [
+    "a and b lost contact with c",
+    "c lost contact with a",
+  ]);
+  assert.equal(describeEvent(report("c", "a")), "c lost contact with a");
+});
+
+Deno.test("describeEvent() does not take a later term for a completed election", () => {
+  assert.equal(
+    describe("stepped down", { reason: "higher_term" }),
+    "node-1 stepped down: it learned of a later term",
+  );
+});

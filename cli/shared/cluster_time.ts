@@ -2,9 +2,12 @@
  * Finds the time of a cluster, so that ages and relative times do not depend on the
  * clock of the machine that runs a command.
  */
+import { parseEndpoint } from "../../core/address.ts";
 import { isProglogError } from "../../core/errors.ts";
 import type { Age } from "../../core/timing/age.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
+import { isLoopback } from "../../net/auth/loopback.ts";
+import { findSourceAddress } from "../../net/os/routes.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { printNotice } from "../terminal/output.ts";
 import { type NodeSnapshot, takeClusterSnapshot } from "./cluster_snapshot.ts";
@@ -18,6 +21,8 @@ import {
 } from "./wrong_clocks.ts";
 
 const TIMEOUT_MS = 2_000;
+/** The timeout of a routine check of the other nodes. A silent node delays a command by this long. */
+const PEER_TIMEOUT_MS = 500;
 
 /** Resolves to the current time of the cluster. See `readClusterSkewMs`. */
 export async function readClusterTimeMs(
@@ -30,8 +35,9 @@ export async function readClusterTimeMs(
 /** Like `measureClusterSkewMs`, but prints a warning if the clocks differ. */
 export async function readClusterSkewMs(
   options: ClientOptions,
+  peerTimeoutMs?: number,
 ): Promise<number> {
-  const skewMs = await measureClusterSkewMs(options);
+  const skewMs = await measureClusterSkewMs(options, peerTimeoutMs);
   if (skewMs !== 0) {
     printNotice(`warning: ${describeLocalSkew(skewMs)}`);
   }
@@ -42,21 +48,37 @@ export async function readClusterSkewMs(
  * Resolves to how far the cluster's clock is ahead of the local clock. It is 0 if the
  * clocks agree within a minute, if the user may not see the status, or if the cluster
  * does not respond in time.
+ *
+ * @param peerTimeoutMs How long the other nodes get to confirm the clock of a local agent.
  */
 export async function measureClusterSkewMs(
   clientOptions: ClientOptions,
+  peerTimeoutMs: number = PEER_TIMEOUT_MS,
 ): Promise<number> {
   const skewMs = await tryQueryStatus(clientOptions, async (options) => {
     const status = await withClient(options, (client) => client.status());
-    if (getSkewMs([{ status }]) === 0) return 0;
-    return getSkewMs((await takeClusterSnapshot(options)).nodes);
+    if (getSkewMs([{ status }]) !== 0) {
+      return getSkewMs((await takeClusterSnapshot(options)).nodes);
+    }
+    // An agent on this machine shares its clock, so only the other nodes can confirm it.
+    const hasPeers = (status.logs[0]?.raft?.replicas.length ?? 0) > 1;
+    if (!hasPeers || !options.addrs.some(isOnThisMachine)) return 0;
+    const timeoutMs = Math.min(options.timeoutMs, peerTimeoutMs);
+    const { nodes } = await takeClusterSnapshot({ ...options, timeoutMs });
+    return getSkewMs(nodes);
   });
   return skewMs ?? 0;
 }
 
+/** Reports whether an address is one of this machine's. It does not resolve host names. */
+function isOnThisMachine(address: string): boolean {
+  const host = parseEndpoint(address)?.host;
+  return host !== undefined &&
+    (isLoopback(host) || findSourceAddress(host) === host);
+}
+
 /**
- * Like `measureClusterSkewMs`, but always asks every node. An agent on this machine shares
- * its clock, so its agreement is no evidence.
+ * Like `measureClusterSkewMs`, but always asks every node, and waits longer for them.
  */
 export async function surveyClusterSkewMs(
   options: ClientOptions,

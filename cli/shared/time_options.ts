@@ -57,7 +57,12 @@ export async function resolveRelativeTimes(
   if (options.length === 0) return;
   // Most commands need none of these modules, which would slow their start.
   const { readClusterSkewMs } = await import("./cluster_time.ts");
-  const skewMs = await readClusterSkewMs(readClientOptions(command));
+  const clientOptions = readClientOptions(command);
+  // The time may select records to delete, so a slow node is worth waiting for.
+  const skewMs = await readClusterSkewMs(
+    clientOptions,
+    clientOptions.timeoutMs,
+  );
   for (const option of options) {
     const { futureText } = option;
     if (skewMs === 0 && futureText === undefined) continue;

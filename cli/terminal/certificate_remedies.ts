@@ -14,7 +14,7 @@ export function getHandshakeRemedy(kind: unknown): string {
     case "certificate_host":
       return HOST_REMEDY;
     case "server_untrusted":
-      return "Give it a certificate from the CA of the other nodes, followed by its intermediate CAs";
+      return "If the cluster has a new CA, as during `proglog certs rotate-ca`, copy its ca.pem to this machine, or invite this machine again. Otherwise, give the node a certificate from the CA of the other nodes, followed by its intermediate CAs";
     case "server_certificate":
       return `Replace its certificate, which it reloads without a restart. ${RENEWAL_REMEDY}`;
     default:

@@ -3,13 +3,18 @@
  * one per run. The second and third steps first verify that every server has
  * the files written by the previous step.
  */
+import { join } from "node:path";
 import type { AnyCommand } from "../../options/commander.ts";
 import { parseCertificates } from "../../../certs/pem.ts";
 import { VALIDITY_DAYS_DEFAULT } from "../../../certs/validation.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { ProbeMaterial } from "../../../net/auth/rotate_ca.ts";
-import { configDirectory } from "../../../net/auth/security_files.ts";
+import {
+  configDirectory,
+  SECURITY_FILES,
+} from "../../../net/auth/security_files.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
+import { pathExists } from "../../../net/os/files.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { removeUnusedKeys, rotateGossipKey } from "./gossip_keys.ts";
@@ -50,6 +55,7 @@ export function rotateCommand(): AnyCommand {
     }
     switch (rotation.findNextStep(directory)) {
       case "begin":
+        warnIfCaKeyIsMissing(directory);
         rotation.beginRotation(directory);
         return printLine(
           `Step 1 of 3: ca.pem now contains the old and the new CA. ${COPY_INSTRUCTION}`,
@@ -94,6 +100,16 @@ export function rotateCommand(): AnyCommand {
   });
 }
 
+/** Prints a warning if a rotation begins without the CA's key, which may be lost or elsewhere. */
+function warnIfCaKeyIsMissing(directory: string): void {
+  if (pathExists(join(directory, SECURITY_FILES.ca.key))) return;
+  printNotice(
+    "warning: this machine has no ca-key.pem, so it starts a rotation of its own. If one is in " +
+      "progress on another machine, continue it there: copy its ca.pem here, and delete " +
+      "next-ca.pem and next-ca-key.pem here",
+  );
+}
+
 function withCommandClient<T>(
   command: ClientCommand,
   run: (client: ProglogClient) => Promise<T>,
@@ -128,7 +144,11 @@ async function verifyServers(
       const reason = await withClient(
         { ...options, addrs: [address], isQuiet: true },
         (ownClient) => ownClient.servers(),
-      ).then(() => problem, () => "is unreachable: start or remove the node");
+      ).then(
+        () => problem,
+        () =>
+          "is unreachable: start, repair or remove the node, as `proglog doctor` advises",
+      );
       throw new ProglogError(
         "unavailable",
         `Cannot continue the rotation: ${address} ${reason}`,

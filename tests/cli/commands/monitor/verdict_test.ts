@@ -431,3 +431,13 @@ for (const [problem, reason] of STOPPED_CASES) {
     assert.equal(countSpareVoters(createCluster({}, stopped, {}).nodes), 0);
   });
 }
+
+Deno.test("findProblems() does not blame a node for a CA that this machine may lack", () => {
+  const { cluster } = judge({}, {}, {});
+  const [a, b, c] = cluster.nodes;
+  const certificateError = { kind: "server_untrusted", message: "unknown CA" };
+  const nodes = [a, b, { ...c, status: undefined, certificateError }];
+  const { remedy } = findProblems({ ...cluster, nodes }, NOW_MS)
+    .find(({ node }) => node === "c")!;
+  assert.match(remedy, /ca\.pem to this machine.* Otherwise, give the node/);
+});

@@ -74,3 +74,9 @@ Deno.test("certs rotate-ca warns that it replaces a CA that proglog did not crea
     );
   }, { "ca.pem": certificatePem });
 });
+
+Deno.test("certs rotate-ca warns that a machine without the CA's key starts its own rotation", () =>
+  withSecureCluster(async ({ directory, expect }) => {
+    Deno.removeSync(`${directory}/ca-key.pem`);
+    await expect("certs rotate-ca", /^Step 1[^]*warning: .* no ca-key\.pem/);
+  }));

@@ -5,7 +5,7 @@ import {
   findDepartures,
   type LeaderTerm,
 } from "./leaderless_periods.ts";
-import { explainOutages } from "./outage_explanations.ts";
+import { explainOutages, omitStaleDepartures } from "./outage_explanations.ts";
 import { explainDeletions } from "./change_explanations.ts";
 import { explainStorage } from "./storage_explanations.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
@@ -23,7 +23,8 @@ export type { Explanation };
 
 /** Returns an explanation for each incident in the timeline, oldest first. */
 export function explain(merged: Timeline): Explanation[] {
-  const timeline = { ...merged, events: omitStalledSyncs(merged.events) };
+  const events = omitStaleDepartures(omitStalledSyncs(merged.events));
+  const timeline = { ...merged, events };
   const terms = findLeaderTerms(timeline.events);
   const changes = terms.flatMap((term, n) => {
     const previous = terms[n - 1];

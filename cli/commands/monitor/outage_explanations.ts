@@ -45,7 +45,6 @@ export function explainOutages(
       !outage.reports.some((report) => explained.has(report))
     )
     .filter((outage) => !(isBrief(outage) && isOneSided(outage, timeline)))
-    .filter((outage) => !isStale(outage, timeline.events))
     .map((outage) => describeOutage(outage, timeline));
 }
 
@@ -54,12 +53,23 @@ function isBrief({ start, end }: Outage): boolean {
   return end !== undefined && end.timeMs - start.timeMs < SECOND_MS;
 }
 
-/** Reports whether an outage is only old gossip, which a node received when it resumed. */
-function isStale(outage: Outage, events: readonly TimelineEvent[]): boolean {
-  return isBrief(outage) && !hasReturnedEmpty(outage, events) &&
-    outage.reports.every(({ node, timeMs }) =>
-      events.some((event) => event.node === node && isStallAt(event, timeMs))
+/**
+ * Returns the events without the departures that are only old gossip. A paused node receives
+ * such a report when it resumes, and the member's return right after it.
+ */
+export function omitStaleDepartures(
+  events: readonly TimelineEvent[],
+): TimelineEvent[] {
+  const isStale = ({ node, fields, timeMs }: TimelineEvent): boolean =>
+    events.some((it) => it.node === node && isStallAt(it, timeMs)) &&
+    events.some((it) =>
+      it.node === node && it.message === MEMBER_JOINED &&
+      it.fields["member"] === fields["member"] && it.timeMs >= timeMs &&
+      it.timeMs - timeMs < SECOND_MS
     );
+  return events.filter((event) =>
+    !MEMBER_GONE_MESSAGES.has(event.message) || !isStale(event)
+  );
 }
 
 function findOutages(events: readonly TimelineEvent[]): Outage[] {

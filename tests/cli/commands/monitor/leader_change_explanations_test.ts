@@ -69,3 +69,14 @@ Deno.test("explain() infers no cause from a term that a paused node reported aft
   assert.equal(election.incident, "b was elected (term 3)");
   assert.ok(election.isCauseUnknown);
 });
+
+Deno.test("explain() does not take old gossip about a shutdown for the cause of an election", () => {
+  const [election] = explainChanges([
+    [10, "b", "the process stood still", { took_ms: 30_000 }],
+    [10.2, "b", "member leave", { member: "a" }],
+    [10.3, "b", "member join", { member: "a" }],
+    [29, "a", "stepped down", { reason: "quorum_lost" }],
+    [30, "b", "leader changed", { leader: "b", term: 2 }],
+  ], { a: -1, b: -30, c: -1 });
+  assert.match(election.cause, /^a was running/);
+});

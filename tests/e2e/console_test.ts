@@ -415,7 +415,7 @@ async function resetGroup({ page }: ConsoleSession): Promise<void> {
   });
   await openView(page, "Groups");
   await page.getByRole("row", {
-    name: /^reports #1 group empty 0 sales 3 records .* no risk/,
+    name: /^reports #1 group empty 0 sales 3 records .* if unread/,
   })
     .waitFor();
   await page.getByRole("link", { name }).click();

@@ -7,6 +7,7 @@ import { isProglogError } from "../../core/errors.ts";
 import type { Age } from "../../core/timing/age.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
 import { isLoopback } from "../../net/auth/loopback.ts";
+import { getHostName } from "../../net/os/process.ts";
 import { findSourceAddress } from "../../net/os/routes.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { printNotice } from "../terminal/output.ts";
@@ -70,11 +71,14 @@ export async function measureClusterSkewMs(
   return skewMs ?? 0;
 }
 
-/** Reports whether an address is one of this machine's. It does not resolve host names. */
-function isOnThisMachine(address: string): boolean {
+/** Reports whether an address is one of this machine's, or has its host name in any domain. */
+export function isOnThisMachine(address: string): boolean {
   const host = parseEndpoint(address)?.host;
-  return host !== undefined &&
-    (isLoopback(host) || findSourceAddress(host) === host);
+  if (host === undefined) return false;
+  const [label, ownLabel] = [host, getHostName()]
+    .map((name) => name.toLowerCase().split(".")[0]);
+  return label === ownLabel || isLoopback(host) ||
+    findSourceAddress(host) === host;
 }
 
 /**

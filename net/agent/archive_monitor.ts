@@ -5,6 +5,11 @@
 import type { Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { ArchiveAddress, ObjectStore } from "../../core/object_store.ts";
+import {
+  LOCAL,
+  manifestKey,
+  type StoredObject,
+} from "../../core/pack/names.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { MINUTE_MS, SECOND_MS } from "../../core/timing/time.ts";
 import { alignDelayToSecond } from "../../core/timing/whole_second.ts";
@@ -90,7 +95,11 @@ export class ArchiveMonitor implements Part {
     const { prefix } = replica.archiveStatus;
     if (prefix === "" || clock.monotonicMs() < this.#nextTestAtMs) return;
     try {
-      await this.#test(archive, { prefix, nodeId: replica.nodeId });
+      await this.#test(archive, {
+        prefix,
+        nodeId: replica.nodeId,
+        manifest: replica.sections.storage.published,
+      });
       const intervalMs = archive.url.startsWith("file://")
         ? DIRECTORY_INTERVAL_MS
         : BUCKET_INTERVAL_MS;
@@ -101,10 +110,14 @@ export class ArchiveMonitor implements Part {
     }
   }
 
-  /** Lists the cluster's prefix, and writes and deletes a small object under it. */
+  /** Lists the cluster's prefix, finds the manifest, and writes and deletes a small object. */
   async #test(
     archive: ArchiveAddress,
-    { prefix, nodeId }: { readonly prefix: string; readonly nodeId: string },
+    { prefix, nodeId, manifest }: {
+      readonly prefix: string;
+      readonly nodeId: string;
+      readonly manifest: StoredObject;
+    },
   ): Promise<void> {
     // The leader logs the store's warnings.
     const store = this.#options.archives.openForProbe(archive, () => undefined);
@@ -112,12 +125,18 @@ export class ArchiveMonitor implements Part {
     try {
       // A write would succeed in the empty mount point of a share.
       // The owner's objects are few, but the archive of an older release has none.
-      const isEmpty = async (directory: string): Promise<boolean> =>
-        (await store.list(directory)).objects.length === 0;
+      const isEmpty = async (keyPrefix: string): Promise<boolean> =>
+        (await store.list(keyPrefix)).objects.length === 0;
       if (await isEmpty(`${prefix}/owner/`) && await isEmpty(`${prefix}/`)) {
         throw new ProglogError(
           "not_found",
           `this node sees none of the cluster's objects in ${archive.url}`,
+        );
+      }
+      if (manifest.home !== LOCAL && await isEmpty(manifestKey(manifest))) {
+        throw new ProglogError(
+          "not_found",
+          `this node does not see the cluster's manifest ${manifest.name} in ${archive.url}, so it may have an outdated copy of the archive`,
         );
       }
       const key = `${prefix}/probes/${nodeId}`;

@@ -368,7 +368,7 @@ export class PackManager {
     if (!canReplace) return cause;
     return new ProglogError(
       cause.code,
-      `${cause.message}. This node keeps its records; if the error persists, run "proglog cluster transfer-leader --to ${member.name}" to let it replace the manifest`,
+      `${cause.message}. This node keeps its records. Check that it sees the same archive as the other nodes; if it does and the error persists, run "proglog cluster transfer-leader --to ${member.name}" to let it replace the manifest`,
       { details: cause.details, cause },
     );
   }

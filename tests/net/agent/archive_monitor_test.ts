@@ -1,5 +1,6 @@
 /** Tests a follower's periodic test of the archive. */
 import assert from "node:assert/strict";
+import { LOCAL, manifestKey } from "../../../core/pack/names.ts";
 import { MINUTE_MS } from "../../../core/timing/time.ts";
 import { ArchiveMonitor } from "../../../net/agent/archive_monitor.ts";
 import { MemoryBucket } from "../../support/memory_store.ts";
@@ -18,7 +19,9 @@ async function start(url = "s3://bucket") {
   const replica = {
     isLeader: false,
     nodeId: "b",
-    sections: { storage: { archive: { url } } },
+    sections: {
+      storage: { archive: { url }, published: { home: LOCAL, name: "" } },
+    },
     archiveStatus: { prefix: "cluster" },
   };
   const logger = { warn: (message: string) => warnings.push(message) };
@@ -70,6 +73,17 @@ Deno.test("ArchiveMonitor notices within 20 s that a share was unmounted", async
   await time.run(20_000);
   assert.match(monitor.error ?? "", /sees none of the cluster's objects/);
   await monitor.stop();
+});
+
+Deno.test("ArchiveMonitor reports an outdated copy of the archive", async () => {
+  const { time, bucket, replica, monitor } = await start("file:///mnt/a");
+  const published = { home: "cluster", name: "0001" };
+  replica.sections.storage.published = published;
+  await time.run(20_000);
+  assert.match(monitor.error ?? "", /manifest 0001 .* outdated copy/);
+  bucket.objects.set(manifestKey(published), Uint8Array.of(1));
+  await time.until(() => monitor.error === undefined);
+  await time.settled(monitor.stop());
 });
 
 Deno.test("ArchiveMonitor sends no request while its node leads", async () => {

@@ -8,7 +8,7 @@
  * 1. A cursor has at most one holder, whose epoch equals the cursor's.
  * 2. A lease granted by an earlier leader is honored for its full duration,
  *    counted from when this node became leader. Only its own reader may
- *    reacquire it sooner.
+ *    reacquire it sooner. Afterwards it is released, even if nobody waits.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ByteReader } from "../../../core/bytes/byte_codec.ts";
@@ -18,10 +18,15 @@ import {
 } from "../../../core/cluster/cursors/cursor_commands.ts";
 import type { CursorState } from "../../../core/cluster/cursors/cursors.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { SECOND_MS } from "../../../core/timing/time.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { CommitQueue } from "./commit_queue.ts";
 import { CURSORS } from "../../../core/cluster/section_tags.ts";
 import { describeReader } from "../../../core/cluster/logs/log_descriptions.ts";
+
+/** The interval at which a leader looks for expired leases of earlier leaders, while any remain. */
+const SWEEP_INTERVAL_MS = 10 * SECOND_MS;
 
 /** A client that requests the lease on a cursor. */
 export interface Reader {
@@ -117,6 +122,7 @@ export interface LeasesOptions {
   readonly commits: CommitQueue;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  readonly timeSlicer: TimeSlicer;
 }
 
 /** The leases on all cursors of a group. */
@@ -124,6 +130,7 @@ export class Leases {
   readonly #options: LeasesOptions;
   readonly #queues = new Map<string, WaitQueue>();
   #leaderSinceMs: number | undefined;
+  #cancelSweep: () => void = () => undefined;
 
   constructor(options: LeasesOptions) {
     this.#options = options;
@@ -134,10 +141,10 @@ export class Leases {
   leaderChanged(): void {
     const { replica } = this.#options;
     if (replica.isLeader) {
-      this.#leaderSinceMs ??= this.#nowMs;
-      return;
+      if (this.#leaderSinceMs !== undefined) return;
+      this.#leaderSinceMs = this.#nowMs;
+      return this.#scheduleSweep(this.#leaderSinceMs);
     }
-    this.#leaderSinceMs = undefined;
     this.#endAll(
       new ProglogError(
         "not_leader",
@@ -152,6 +159,8 @@ export class Leases {
   }
 
   #endAll(reason: ProglogError): void {
+    this.#leaderSinceMs = undefined;
+    this.#cancelSweep();
     for (const queue of this.#queues.values()) {
       queue.cancelTimer();
       queue.holder?.end(reason);
@@ -203,6 +212,41 @@ export class Leases {
   cursorChanged(cursor: CursorRef): void {
     const queue = this.#queues.get(toKey(cursor));
     if (queue !== undefined) this.#advance(queue);
+  }
+
+  #scheduleSweep(leaderSinceMs: number): void {
+    this.#cancelSweep = this.#options.scheduler.after(
+      SWEEP_INTERVAL_MS,
+      () => void this.#sweep(leaderSinceMs),
+    );
+  }
+
+  /**
+   * Releases the expired leases of earlier leaders, one at a time. Their readers would
+   * otherwise be listed for ever, and block commits without a lease.
+   */
+  async #sweep(leaderSinceMs: number): Promise<void> {
+    const { replica: { cursors }, timeSlicer } = this.#options;
+    let hasInherited = false;
+    for (const { logId, name } of cursors.values()) {
+      await timeSlicer.yieldIfDue();
+      if (this.#leaderSinceMs !== leaderSinceMs) return;
+      const cursor = { logId, name };
+      const state = cursors.get(cursor);
+      // The holder of a work queue has no lease.
+      if (!state?.holder || state.leaseMs === 0) continue;
+      const existing = this.#queues.get(toKey(cursor));
+      if (existing?.holder !== undefined) continue;
+      hasInherited = true;
+      if (existing || this.#nowMs < leaderSinceMs + state.leaseMs) continue;
+      const queue = this.#getOrCreateQueue(cursor);
+      queue.endedEpoch = state.epoch;
+      this.#advance(queue);
+      await queue.release;
+    }
+    if (hasInherited && this.#leaderSinceMs === leaderSinceMs) {
+      this.#scheduleSweep(leaderSinceMs);
+    }
   }
 
   #getOrCreateQueue(cursor: CursorRef): WaitQueue {

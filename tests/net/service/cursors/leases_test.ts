@@ -22,7 +22,9 @@ function recordingReader(clientId: string) {
 }
 
 async function makeConsumers() {
-  const { log, time } = await makeLogService();
+  const { node, log, time } = await makeLogService();
+  // The service would release the leases that it does not know.
+  node.raftGroup.consumers.close();
   const group = toGroupReplica(log, {
     bytesMax: undefined,
     ageMaxMs: undefined,
@@ -114,6 +116,37 @@ Deno.test("a new leader honors an existing lease until it expires, but lets its 
   assert.equal(await leaseState(late.granted), "waits");
   time.advance(1);
   await late.granted;
+  await log.stop();
+});
+
+Deno.test("a new leader releases a lease that has expired, although nobody waits for it", async () => {
+  const { consumers, openConsumers, time, log } = await makeConsumers();
+  const ann = { clientId: "ann", leaseMs: 2 * LEASE_MS };
+  await consumers.leases.join(CURSOR, ann).granted;
+  consumers.close();
+  const next = openConsumers();
+  const holders: string[] = [];
+  for (let n = 0; n < 2; n++) {
+    time.advance(LEASE_MS);
+    await new Promise((resolve) => setTimeout(resolve, 50));
+    holders.push(log.sections.cursors.get(CURSOR).holder);
+  }
+  assert.deepEqual(holders, ["ann", ""]);
+  next.close();
+  await log.stop();
+});
+
+Deno.test("a new leader does not release a lease that its holder has reacquired", async () => {
+  const { consumers, openConsumers, time, log } = await makeConsumers();
+  await consumers.leases.join(CURSOR, reader("ann")).granted;
+  consumers.close();
+  const next = openConsumers();
+  time.advance(LEASE_MS / 2);
+  await next.leases.join(CURSOR, reader("ann")).granted;
+  time.advance(LEASE_MS / 2);
+  await new Promise((resolve) => setTimeout(resolve, 50));
+  assert.equal(log.sections.cursors.get(CURSOR).holder, "ann");
+  next.close();
   await log.stop();
 });
 

@@ -67,6 +67,11 @@ export class AccessAge {
     return this.isInUse && this.#ageMs > this.#options.ageMaxMs;
   }
 
+  /** Whether the rules may lack a credential or a grant: they are expired, or the node is joining. */
+  get isIncomplete(): boolean {
+    return this.isExpired || (this.#options.isJoining?.() ?? false);
+  }
+
   /** The reason why the rules must not be used, or undefined if they may be. */
   get problem(): string | undefined {
     return this.isExpired ? this.#describe() : undefined;
@@ -77,6 +82,11 @@ export class AccessAge {
     if (this.isExpired) throw this.#unconfirmedError();
   }
 
+  /** Throws `unavailable` if the absence of a credential proves nothing. */
+  checkComplete(): void {
+    if (this.isIncomplete) throw this.#unconfirmedError();
+  }
+
   /**
    * Returns the error to send to a client. A denial by expired rules becomes
    * `unavailable`, because they may lack the client's grant. So does one by a node that
@@ -84,7 +94,7 @@ export class AccessAge {
    */
   toClientError(error: ProglogError): ProglogError {
     if (error.code !== "permission_denied") return error;
-    if (!this.isExpired && !this.#options.isJoining?.()) return error;
+    if (!this.isIncomplete) return error;
     return withOutcome(this.#unconfirmedError(), outcomeOf(error));
   }
 

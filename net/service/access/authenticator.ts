@@ -81,13 +81,13 @@ export class Authenticator {
   }
 
   /**
-   * Whether clients may connect without a certificate. A node with old rules admits
-   * them, so that they get a retriable error instead of a failed handshake.
+   * Whether clients may connect without a certificate. A node with old rules or none
+   * admits them, so that they get a retriable error instead of a failed handshake.
    */
   get admitsAnonymous(): boolean {
     const { tokens, age, replica: { access } } = this.#options;
-    return tokens !== undefined || age.isExpired ||
-      access.count("token") + access.count("password") > 0;
+    return tokens !== undefined ||
+      access.count("token") + access.count("password") > 0 || age.isIncomplete;
   }
 
   /** Starts a round, in which each caller records the use of its credential once. */
@@ -117,7 +117,7 @@ export class Authenticator {
     const stored = replica.access.findToken(id);
     const subject = stored?.subject ?? tokens?.findSubjectByHash(id);
     if (subject === undefined) {
-      age.check();
+      age.checkComplete();
       throw rejectionError("The token is unknown or has expired");
     }
     const credential: Credential = {

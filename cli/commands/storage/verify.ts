@@ -27,8 +27,8 @@ import {
 import { StatusLine } from "../../terminal/status_line.ts";
 import { formatRestorableRange } from "./storage_status.ts";
 
-const PARTIAL_LOSS_HINT =
-  "  its intact blocks stay readable; `proglog repair accept-loss --dry-run` lists the others";
+const LOSS_HINT =
+  "  `proglog repair accept-loss --dry-run` lists those that no intact block and no node has";
 
 /** Creates the former `storage verify` command, which takes no file. */
 export function verifyCommand(): AnyCommand {
@@ -120,12 +120,11 @@ function formatProblem(
   problem: ArchiveReport["problems"][number],
   describe: LogDescriber,
 ): string[] {
-  // The ranges cover the whole pack, of which a damaged one may have intact blocks.
-  const isPartial = problem.kind === "damaged" && problem.lost.length > 0;
+  // The ranges cover the whole pack. It may have intact blocks, and a node may have its records.
   return [
     `${problem.kind}: ${problem.message}`,
-    ...formatLostRanges(problem, describe, isPartial ? "may be lost" : "lost"),
-    ...isPartial ? [PARTIAL_LOSS_HINT] : [],
+    ...formatLostRanges(problem, describe, "may be lost"),
+    ...problem.lost.length > 0 ? [LOSS_HINT] : [],
   ];
 }
 

@@ -266,7 +266,10 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
   Deno.removeSync(pack);
   const missing = await verify();
   assert.equal(missing.code, 1);
-  assert.match(missing.out, /^ {2}lost: offsets 0 to 2 of topic orders$/m);
+  assert.match(
+    missing.out,
+    /^ {2}may be lost: offsets 0 to 2 of topic orders$/m,
+  );
   await assert.rejects(cluster.values("orders"), { code: "corrupt" });
   assert.match((await cluster.run(["health"])).out, /missing or damaged pack/);
   assert.match((await cluster.run(["explain"])).out, /only found a missing/);

@@ -50,7 +50,7 @@ type Milliseconds = number | bigint | undefined;
  * know the damage that a deep check has reported to an earlier leader.
  */
 const DAMAGE_CAVEAT =
-  "unless an object is damaged inside; `proglog backup verify --deep` checks that";
+  "unless an object was just lost or is damaged; `proglog backup verify --deep` checks that";
 
 /** Creates the `proglog backup status` command. */
 export function statusCommand(): AnyCommand {

@@ -142,7 +142,7 @@ Deno.test("formatStatus() excepts the damaged packs of any node from the restora
   // A new leader does not know the damage that a deep check has found in other objects.
   assert.match(
     formatWithDamage([]),
-    /^ +unless an object is damaged inside; .*--deep/m,
+    /^ +unless an object was just lost or is damaged; .*--deep/m,
   );
   const text = formatWithDamage(["p"]);
   assert.match(text, /^backup .* can restore .*, unless .* damaged pack$/m);

@@ -76,6 +76,7 @@ async function runEvent(
     onStarted();
     if (timing === "disconnected") {
       cluster.proxy!.cut();
+      await forEach(cells, (cell) => cell.waitForDisconnection());
       await forEach(cells, (cell) => cell.send("during", 2));
     }
     await event.apply(cluster, cells, timing);

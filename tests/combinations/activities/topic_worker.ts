@@ -13,7 +13,7 @@ export const activity: Activity = {
   usesCursor: true,
   holdsRetention: true,
   preventsCompaction: /queue/,
-  async setUp({ addrs, admin, deliver }) {
+  async setUp({ log, addrs, admin, deliver }) {
     await admin().topics.create(TOPIC, { partitionCount: 2 });
     return {
       async run(signal) {
@@ -21,6 +21,10 @@ export const activity: Activity = {
         await client.topic(TOPIC).work({ queue: CURSOR, signal }).run((job) =>
           deliver(new TextDecoder().decode(job.value))
         );
+      },
+      async hasWorker() {
+        const queues = await Array.fromAsync(admin().queues.list({ log }));
+        return queues.some(({ workers }) => workers > 0);
       },
     };
   },

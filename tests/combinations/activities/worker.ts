@@ -19,6 +19,10 @@ export const activity: Activity = {
           deliver(new TextDecoder().decode(job.value))
         );
       },
+      async hasWorker() {
+        const queues = await Array.fromAsync(admin().queues.list({ log }));
+        return queues.some(({ workers }) => workers > 0);
+      },
     };
   },
 };

@@ -109,6 +109,17 @@ export class Cell {
     ]);
   }
 
+  /**
+   * Waits until the agent has seen the connection of a worker end. It would otherwise
+   * assign a job to that connection, and later jobs could overtake it.
+   */
+  async waitForDisconnection(): Promise<void> {
+    await waitFor(
+      () => "the agent to notice the disconnection",
+      async () => !await this.#driver.hasWorker?.(),
+    );
+  }
+
   /** Records that the log was replaced by another that contains `values`. */
   replacedBy(values: readonly string[]): void {
     this.#replacement = values;

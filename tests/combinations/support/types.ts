@@ -68,6 +68,8 @@ export interface Driver {
   send?(values: readonly string[]): Promise<void>;
   /** Calls `deliver` for new output, if the activity cannot do that itself. */
   poll?(): Promise<void>;
+  /** Reports whether the agent counts the activity as a worker of its queue. */
+  hasWorker?(): Promise<boolean>;
   /** Releases what `setUp` acquired. */
   close?(): Promise<void>;
 }

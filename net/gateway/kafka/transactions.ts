@@ -108,7 +108,11 @@ async function addPartitions(
     : undefined;
   return {
     topics: nestOutcomes(call, { topics, outcomes }, {
-      errorCodes: { overloaded: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS },
+      // librdkafka aborts the transaction after the usual code of an unavailable partition.
+      errorCodes: {
+        overloaded: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
+        unavailable: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
+      },
       succeeded: (_added, partitionIndex): object => ({ partitionIndex }),
       failed: ({ errorCode }, partitionIndex, error) => ({
         partitionIndex,

@@ -3,10 +3,12 @@ import assert from "node:assert/strict";
 import { OFFSET_FOR_LEADER_EPOCH } from "../../../../net/protocol/kafka/messages/records.ts";
 import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
 import { FETCH } from "../../../../net/protocol/kafka/messages/records.ts";
+import { ADD_PARTITIONS_TO_TXN } from "../../../../net/protocol/kafka/messages/transactions.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
+import { TransactionalProducer } from "../../../support/transactional_producer.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
-const [LEADER_NOT_AVAILABLE, STORAGE_ERROR] = [5, 56];
+const [LEADER_NOT_AVAILABLE, LOAD_IN_PROGRESS, STORAGE_ERROR] = [5, 14, 56];
 
 async function run(cluster: TestCluster, line: string) {
   const { code, out, err } = await cluster.run(line.split(" "));
@@ -117,6 +119,12 @@ Deno.test("a topic rejects its clients until its restore is complete", async () 
     maxBytes: 1e6,
   });
   assert.equal(topics[0].partitions[0].errorCode, STORAGE_ERROR);
+  const { identity } = await TransactionalProducer.start(kafka, "tx");
+  const enlisted = await kafka.request(ADD_PARTITIONS_TO_TXN, 3, {
+    ...identity,
+    topics: [{ name: "mail", partitions: [0] }],
+  });
+  assert.equal(enlisted.topics[0].partitions[0].errorCode, LOAD_IN_PROGRESS);
 
   // These wait, and continue after the restore.
   const queue = cluster.client.queue("mail");

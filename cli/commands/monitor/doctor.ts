@@ -23,7 +23,6 @@ import { listClockNotices } from "./clock_notices.ts";
 import { explanationToJson, formatExplanation } from "./explain.ts";
 import { explain, type Explanation } from "./explanations.ts";
 import { findPermissionNotice } from "./permission_notice.ts";
-import { explainDeletions } from "./change_explanations.ts";
 import { readTimeline } from "./timeline.ts";
 import { findProblems } from "./cluster_findings.ts";
 import {
@@ -57,6 +56,7 @@ import { checkLateJobs } from "./late_jobs.ts";
 import { resolveOldestJobs } from "./oldest_jobs.ts";
 import { checkQueues } from "./queue_health.ts";
 import { checkReaders } from "./reader_notices.ts";
+import { explainDeletionsAndRestores } from "./restore_explanations.ts";
 import { SearchLimit } from "./search_limit.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { checkStockGrpcClient } from "./grpc_check.ts";
@@ -289,7 +289,7 @@ async function listIncidents(
     const timeline = await readTimeline(snapshot, options);
     const incidents = scope === "all"
       ? explain(timeline)
-      : explainDeletions(timeline.events);
+      : explainDeletionsAndRestores(timeline.events);
     const nowMs = getReferenceTimeMs(snapshot.nodes, Date.now());
     return incidents
       .filter(({ timeMs }) => timeMs >= nowMs - INCIDENT_AGE_MAX_MS)

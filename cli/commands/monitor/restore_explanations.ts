@@ -4,7 +4,11 @@
  */
 import { ORIGIN_LABEL } from "../../../core/cluster/logs/restore_origin.ts";
 import { parsePartition } from "../../../core/text/vocabulary.ts";
-import { attribute, findCalls } from "./change_explanations.ts";
+import {
+  attribute,
+  explainDeletions,
+  findCalls,
+} from "./change_explanations.ts";
 import type { Explanation } from "./explanation.ts";
 import type { TimelineEvent } from "./timeline.ts";
 
@@ -38,6 +42,17 @@ export function explainRestores(
       !restores.some((restore) => isPartOf(event, restore))
     ),
   };
+}
+
+/** Explains the deletions, and the restores after the first one, which may have undone them. */
+export function explainDeletionsAndRestores(
+  events: readonly TimelineEvent[],
+): Explanation[] {
+  const deletions = explainDeletions(events);
+  const fromMs = deletions[0]?.timeMs ?? Infinity;
+  const restores = explainRestores(events).restores
+    .filter(({ timeMs }) => timeMs > fromMs);
+  return [...deletions, ...restores].sort((a, b) => a.timeMs - b.timeMs);
 }
 
 /** Returns the restores whose first and last requests are both among the events. */

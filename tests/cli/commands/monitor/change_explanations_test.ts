@@ -147,6 +147,21 @@ Deno.test("doctor history lists a restore once, instead of its discards, pauses 
     ]);
   }));
 
+Deno.test("doctor lists the restore of a topic after its deletion", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("topics create pay", /created/);
+    await expect("produce -t pay a", /0/);
+    await expect("backup $D/b.backup", /./);
+    await expect("backup restore $D/b.backup --topic pay=early", /restored/);
+    await expect("topics delete pay --yes", /deleted/);
+    await expect("backup restore $D/b.backup --topic pay", /restored/);
+    const out = await expect(
+      "doctor",
+      /pay was deleted.*restore ran on topic pay/s,
+    );
+    assert.doesNotMatch(out, /restore ran on topic early/);
+  }));
+
 Deno.test("explainDeletions() lists a forwarded request once, and never with the address of a node", () => {
   const toEvent = (node: string, fields: object) => ({
     timeMs: 0,

@@ -154,3 +154,18 @@ Deno.test("a full disk accepts the deletion of a schedule, but no new schedule",
       code: "disk_full",
     });
   }));
+
+Deno.test("a queue can be paused and resumed while the disks are full", () =>
+  withSmallDisks(async ({ fixture: { client }, fill, isFull }) => {
+    const queue = client.queue(TOPIC);
+    await queue.add(1);
+    await fill();
+    await queue.pause();
+    const listPaused = async () =>
+      (await Array.fromAsync(client.queues.list({ log: TOPIC })))
+        .map(({ isPaused }) => isPaused);
+    assert.deepEqual(await listPaused(), [true]);
+    await queue.resume();
+    assert.deepEqual(await listPaused(), [false]);
+    assert.equal(isFull(), true);
+  }));

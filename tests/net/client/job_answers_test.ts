@@ -214,7 +214,7 @@ Deno.test("retry() rejects a dead job whose letter was discarded", async () => {
   await settle(client.queues.discardJobs(selection));
   await assert.rejects(settle(queue.retry("a")), {
     code: "conflict",
-    message: /in the topic of dead jobs was discarded/,
+    message: /it is already resolved/,
   });
 });
 

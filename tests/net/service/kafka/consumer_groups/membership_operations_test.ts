@@ -119,7 +119,8 @@ Deno.test("membershipOperations() wait until damage no longer hides commands", a
   await assert.rejects(() => membership.join(callOf("alice"), JOIN), {
     code: "unavailable",
   });
-  await time.run(5_000);
+  // By then, the leader has looked for expired leases.
+  await time.run(15_000);
   assert.equal(time.timerCount, 1);
   replica.isSkippingCommands = false;
   await time.run(1_000);

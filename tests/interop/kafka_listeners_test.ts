@@ -160,7 +160,7 @@ testWith(
       assert.equal(doctor.code, 3, doctor.stdout + doctor.stderr);
       assert.match(
         doctor.stdout,
-        new RegExp(`${former} lacks the Kafka listener open=`),
+        new RegExp(`${former}: lacks the Kafka listener open=`),
       );
       await runKcat([...open(follower), "-L", "-m", "30"]);
       await cluster.agent(follower).untilLogged("the leader has no listener");

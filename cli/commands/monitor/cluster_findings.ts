@@ -35,6 +35,7 @@ import {
   findPossibleLoss,
 } from "./election_findings.ts";
 import type { Finding } from "./finding.ts";
+import { checkListeners } from "./listener_findings.ts";
 import { toFindings } from "./node_findings.ts";
 import { checkStorage } from "./storage_findings.ts";
 import { getHandshakeRemedy } from "../../terminal/certificate_remedies.ts";
@@ -81,6 +82,7 @@ export function findProblems(
       return wrongClocks.has(node) ? findings.map(qualifyAge) : findings;
     }),
     ...checkStorage(snapshot, nowMs),
+    ...checkListeners(snapshot).filter(({ node }) => node === snapshot.leader),
     ...findSettingDifferences(snapshot.nodes).map((difference): Finding => ({
       severity: "care",
       node: "",

@@ -11,8 +11,6 @@ import {
   configDirectory,
   CONTEXTS_DIRECTORY,
 } from "../../../net/auth/security_files.ts";
-import { findListenerAddress } from "../../../core/membership/kafka_tags.ts";
-import type { Member } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import {
   hasWaitingClients,
@@ -53,6 +51,7 @@ import {
 } from "../../options/options.ts";
 import { EXIT, ExitError, printJson } from "../../terminal/output.ts";
 import { checkLateJobs } from "./late_jobs.ts";
+import { checkListeners } from "./listener_findings.ts";
 import { resolveOldestJobs } from "./oldest_jobs.ts";
 import { checkQueues } from "./queue_health.ts";
 import { checkReaders } from "./reader_notices.ts";
@@ -248,7 +247,7 @@ async function checkCluster(
         ...await checkReaders(scope),
         ...scope.limit.listNotices(),
         ...listTables(snapshot.nodes).flatMap(checkQuotas),
-        ...checkListeners(snapshot, members),
+        ...listListenerNotices(snapshot),
         ...grpcDiagnoses,
         ...checkCredentials(snapshot),
         ...await checkHiddenSpace(snapshot, options),
@@ -300,26 +299,13 @@ async function listIncidents(
   }
 }
 
-/** Reports the nodes that lack a Kafka listener of another. Only the leader affects the exit code. */
-function checkListeners(
-  { nodes, leader }: ClusterSnapshot,
-  members: readonly Member[],
-): Diagnosis[] {
-  const listeners = nodes.flatMap(({ status }) =>
-    status?.kafka?.listeners ?? []
-  );
-  return nodes.filter(({ status }) => status).flatMap(({ id, name: node }) => {
-    const member = members.find(({ tags }) => tags["node_id"] === id);
-    const missing = listeners
-      .filter((it) => member && !findListenerAddress(member.tags, it))
-      .map(({ name, protocol }) => `${name}=${protocol}://`);
-    return [...new Set(missing)].map((listener) => ({
-      observation:
-        `${node} lacks the Kafka listener ${listener}, whose clients fail while ${node} leads`,
-      remedy: `Add ${listener}HOST:PORT to its --kafka-addr`,
-      isNotice: node !== leader,
-    }));
-  });
+/** Returns the notices about the Kafka listeners of followers. Those of the leader are findings. */
+function listListenerNotices(snapshot: ClusterSnapshot): Diagnosis[] {
+  return checkListeners(snapshot)
+    .filter(({ node }) => node !== snapshot.leader)
+    .map(({ node, problem, remedy }) => (
+      { observation: `${node}: ${problem}`, remedy, isNotice: true }
+    ));
 }
 
 /** Reports the expiring credentials that are not findings. They do not affect the exit code. */

@@ -13,7 +13,7 @@ export interface Finding {
   readonly remedy: string;
   /** The name of the shared table, if the problem is that it is nearly full. */
   readonly table?: string;
-  /** The name of an access setting that differs among nodes, or "ca" if the CA expires. */
+  /** The name of a setting that differs among nodes, or "ca" if the CA expires. */
   readonly setting?: string;
   /** Set if the problem is that appends are throttled. */
   readonly throttled?: boolean;

@@ -217,9 +217,10 @@ async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
  * Reports whether `--wait` succeeds. It ignores full tables, throttled appends and open
  * transactions, so that one client cannot stop a deployment or a rolling upgrade.
  * It also ignores what waiting does not resolve: a possible loss, low memory, expiring
- * credentials, a stuck queue and an incomplete restore. Access settings differ while a
- * change is rolled out. It must not ignore a problem that a follower would bring to
- * clients or backups as the leader, because the next restart may elect it.
+ * credentials, a stuck queue and an incomplete restore. Access settings and Kafka
+ * listeners differ while a change is rolled out. It must not ignore another problem that
+ * a follower would bring to clients or backups as the leader, because the next restart
+ * may elect it.
  */
 export function isReady(
   { status, findings }: Pick<Health, "status" | "findings">,

@@ -156,7 +156,7 @@ Deno.test("work() with byKey runs jobs with the same key serially and in order",
 
 Deno.test("work() runs a delayed job when it is due, without blocking other jobs", async () => {
   await withJobs([], async (client) => {
-    const notBefore = Date.now() + 300;
+    const notBefore = Date.now() + 1_500;
     await client().produce([
       {
         value: "later",

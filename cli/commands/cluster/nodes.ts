@@ -36,6 +36,7 @@ import {
 } from "../../terminal/output.ts";
 import {
   describeAbsentVoters,
+  describeOvercount,
   describeRestartRisks,
   describeUnfitSuccessors,
 } from "./successors.ts";
@@ -124,21 +125,22 @@ export function drainCommand(): AnyCommand {
         drained: shouldApply && !end,
         leads: isStillLeader,
       };
-      if (!end) await warnOfStop(options, nodeName);
+      const overcount = end
+        ? undefined
+        : await warnOfStop(options, plan, nodeName);
       if (options.json) return printPlan(plan, { ...options, extraFields });
       if (end) {
         return printEscaped(
           formatDrainEnd({ nodeName, wasDrained, shouldApply }),
         );
       }
-      if (!shouldApply) {
-        return formatDrainPlan(plan, nodeName).forEach((line) =>
-          printEscaped(line)
-        );
-      }
-      printEscaped(`${nodeName} is drained`);
-      const warning = describeMajorityLoss(plan, nodeName);
+      const lines = shouldApply
+        ? [`${nodeName} is drained`]
+        : formatDrainPlan(plan, nodeName);
+      const warning = describeMajorityLoss(plan, nodeName) ?? overcount;
+      for (const line of lines) printEscaped(line);
       if (warning !== undefined) printEscaped(warning);
+      if (!shouldApply) return;
       for (const remark of plan.remarks) printNotice(remark);
       if (isStillLeader) {
         printNotice(
@@ -174,11 +176,15 @@ function formatDrainEnd(
   return `${nodeName} is ${wasDrained ? "no longer" : "not"} drained`;
 }
 
-/** Prints a warning for each risk of stopping a node, if the cluster responds in time. */
+/**
+ * Prints a warning for each risk of stopping a node, if the cluster responds in time.
+ * Resolves to the result of `describeOvercount`.
+ */
 async function warnOfStop(
   options: ClientOptions,
+  plan: Plan,
   drained: string,
-): Promise<void> {
+): Promise<string | undefined> {
   const timeoutMs = Math.min(options.timeoutMs, SUCCESSOR_TIMEOUT_MS);
   try {
     const snapshot = await takeClusterSnapshot({
@@ -194,8 +200,10 @@ async function warnOfStop(
     for (const text of warnings) {
       printNotice(`warning: ${text}; see \`proglog doctor\``);
     }
+    return describeOvercount(snapshot, plan, drained);
   } catch (error) {
     if (!isProglogError(error)) throw error;
+    return undefined;
   }
 }
 
@@ -203,11 +211,7 @@ async function warnOfStop(
 function formatDrainPlan(plan: Plan, nodeName: string): string[] {
   const change =
     `drain node ${nodeName}, which keeps running; if you then stop it:`;
-  const warning = describeMajorityLoss(plan, nodeName);
-  return [
-    ...formatPlan({ ...plan, change }),
-    ...warning === undefined ? [] : [warning],
-  ];
+  return formatPlan({ ...plan, change });
 }
 
 /** Returns a warning if the other voters would have no majority without the node. */

@@ -1,4 +1,5 @@
 /** Finds the risks of stopping a drained node: it may not return, or no fit node may take over. */
+import type { Plan } from "../../../net/client/mod.ts";
 import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { hasFullDisk, isDrained } from "../../shared/node_problems.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
@@ -66,4 +67,29 @@ export function describeAbsentVoters(
       ? `${name} is drained too, so stop only one node at a time`
       : [];
   });
+}
+
+/**
+ * Returns a warning if the plan of a stop counts more voters as reachable than have responded.
+ * They may have just failed, or only this machine may be unable to reach them.
+ */
+export function describeOvercount(
+  { nodes }: ClusterSnapshot,
+  { voters }: Pick<Plan, "voters">,
+  drained: string,
+): string | undefined {
+  if (voters === undefined) return undefined;
+  const { voters: names, reachable, quorum } = voters.before;
+  const silent = nodes
+    .filter(({ name, status }) => status === undefined && names.includes(name))
+    .map(({ name }) => name);
+  const respondingCount = names.length - silent.length;
+  if (respondingCount >= reachable) return undefined;
+  const remainingCount = respondingCount - Number(names.includes(drained));
+  const risk = remainingCount < quorum
+    ? `, and stopping ${drained} may end the majority`
+    : "";
+  return `WARNING: ${
+    silent.join(" and ")
+  } did not respond, but the cluster has not reported that yet. The count of reachable voters may be too high${risk}`;
 }

@@ -7,6 +7,7 @@ import {
 } from "../../../../cli/commands/monitor/health.ts";
 import {
   describeAbsentVoters,
+  describeOvercount,
   describeUnfitSuccessors,
 } from "../../../../cli/commands/cluster/successors.ts";
 import { findProblems } from "../../../../cli/commands/monitor/cluster_findings.ts";
@@ -440,4 +441,20 @@ Deno.test("findProblems() does not blame a node for a CA that this machine may l
   const { remedy } = findProblems({ ...cluster, nodes }, NOW_MS)
     .find(({ node }) => node === "c")!;
   assert.match(remedy, /ca\.pem to this machine.* Otherwise, give the node/);
+});
+
+Deno.test("describeOvercount() warns if a plan counts a voter that does not respond", () => {
+  const nodes = [{ name: "a", status: {} }, { name: "b" }, {
+    name: "c",
+    status: {},
+  }];
+  const describe = (reachable: number) =>
+    describeOvercount({ nodes }, {
+      voters: { before: { voters: ["a", "b", "c"], reachable, quorum: 2 } },
+    }, "c");
+  assert.match(
+    describe(3),
+    /^WARNING: b did not respond.* stopping c may end the majority$/,
+  );
+  assert.equal(describe(2), undefined);
 });

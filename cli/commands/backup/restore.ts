@@ -54,6 +54,7 @@ import {
   predictForeignLetters,
 } from "./foreign_letters.ts";
 import { describeFormerOwners } from "./former_owners.ts";
+import { describeLostDenials } from "./lost_denials.ts";
 import { hasJobData, planLedgers } from "./check_ledgers.ts";
 import { isRestorable } from "./restore_queues.ts";
 import { describeMissingStores } from "./stored_jobs.ts";
@@ -479,6 +480,7 @@ async function restoreSelected(
       checkTables(context, missing);
       await checkPermissions(context, selections, new Set(missing));
       const owners = await describeFormerOwners(context, selections);
+      const denials = await describeLostDenials(context, selections);
       const retention = await runSelection({
         ...context,
         selections,
@@ -489,7 +491,7 @@ async function restoreSelected(
         ? await predictForeignLetters(client, contents, selections)
         : await describeForeignLetters(client, selections);
       const trimmed = await describeTrimmedLogs(client, selections);
-      const lines = [...notices, ...owners, ...letters, ...trimmed];
+      const lines = [...notices, ...owners, ...denials, ...letters, ...trimmed];
       return { selections, skipped, notices: lines, retention };
     },
   );

@@ -81,6 +81,8 @@ export interface NodeSnapshot {
   readonly certificateError?: CertificateError | undefined;
   /** Whether the node accepts connections, but closes them during the TLS handshake. */
   readonly closesHandshake?: boolean | undefined;
+  /** The cluster of the agent that responds at the node's address, if that is another one. */
+  readonly otherClusterId?: string | undefined;
 }
 
 /** The state of a cluster at one point in time. */
@@ -146,7 +148,7 @@ export async function takeClusterSnapshot(
     knownNodes.map((node): NodeContact | Promise<NodeContact> =>
       node.id === contacted.nodeId
         ? { status: contacted }
-        : contactNode(options, node)
+        : contactNode(options, node, contacted.clusterId)
     ),
   );
   const statuses = await confirmLeaders({ ...options, addrs }, knownNodes, {
@@ -186,6 +188,7 @@ export async function takeClusterSnapshot(
         status: statuses[n],
         certificateError: contacts[n]?.certificateError,
         closesHandshake: contacts[n]?.closesHandshake,
+        otherClusterId: contacts[n]?.otherClusterId,
       };
     }),
   };
@@ -417,7 +420,11 @@ async function queryAddresses<T>(
   options: ClientOptions,
   { id, addrs }: Pick<NodeSnapshot, "id"> & Pick<ClientOptions, "addrs">,
   query: (client: ProglogClient, status: GetStatusResponse) => Promise<T>,
-  onError?: (error: ProglogError) => void,
+  { onError, onStatus }: {
+    readonly onError?: (error: ProglogError) => void;
+    /** Called with the status of whichever node has responded. */
+    readonly onStatus?: (status: GetStatusResponse) => void;
+  } = {},
 ): Promise<T | undefined> {
   const timeoutMs = Math.min(options.timeoutMs, NODE_TIMEOUT_MS);
   try {
@@ -425,6 +432,7 @@ async function queryAddresses<T>(
       { ...options, addrs, timeoutMs },
       async (client) => {
         const status = await client.status();
+        onStatus?.(status);
         // The client fails over to other nodes, so check which one responded.
         return status.nodeId === id ? await query(client, status) : undefined;
       },
@@ -440,22 +448,29 @@ async function queryAddresses<T>(
 /** The result of requesting the status of a node. */
 type NodeContact = Pick<
   NodeSnapshot,
-  "status" | "certificateError" | "closesHandshake"
+  "status" | "certificateError" | "closesHandshake" | "otherClusterId"
 >;
 
 async function contactNode(
   options: ClientOptions,
   { id, address, state }: KnownNode,
+  clusterId: string,
 ): Promise<NodeContact> {
+  let foundClusterId = "";
   let certificateError: CertificateError | undefined;
   let closesHandshake = false;
   const status = await queryAddresses(
     options,
     { id, addrs: [address] },
     (_, status) => Promise.resolve(status),
-    (error) => {
-      certificateError = toCertificateError(error) ?? certificateError;
-      closesHandshake = error.details["kind"] === "handshake_closed";
+    {
+      onStatus: (status) => foundClusterId = status.clusterId,
+      onError(error) {
+        certificateError = toCertificateError(error) ?? certificateError;
+        closesHandshake = error.details["kind"] === "handshake_closed";
+        if (error.code !== "wrong_cluster") return;
+        foundClusterId = String(error.details["ours"] ?? "");
+      },
     },
   ).catch((error) => {
     // Another node has permitted the same request, so a new node without grants has
@@ -465,7 +480,11 @@ async function contactNode(
     }
     throw error;
   });
-  return { status, certificateError, closesHandshake };
+  // A node that has not joined a cluster has no ID.
+  const isOther = status === undefined && clusterId !== "" &&
+    ![clusterId, ""].includes(foundClusterId);
+  const otherClusterId = isOther ? foundClusterId : undefined;
+  return { status, certificateError, closesHandshake, otherClusterId };
 }
 
 type KnownNode = Pick<

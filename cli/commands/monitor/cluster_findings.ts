@@ -280,6 +280,12 @@ function checkNode(
       createWarning(`${state}: ${message}`, getHandshakeRemedy(kind)),
     ];
   }
+  if (node.otherClusterId !== undefined) {
+    return [createWarning(
+      `is missing, because the agent at ${node.address} has the data of another cluster, ${node.otherClusterId}, as after a restore. Clients that start now may use either cluster`,
+      "Decide which cluster to keep. Stop the agents of the other one, move their data directories aside, and start them again",
+    )];
+  }
   if (node.closesHandshake && node.state === "alive") {
     return [createWarning(
       `is unreachable at ${node.address}: it closes the connection during the TLS handshake, so its clock or its CA file may be wrong`,

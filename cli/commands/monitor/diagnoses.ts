@@ -236,9 +236,11 @@ async function checkHandshake(
 
 /** Checks both ports of a node from this machine. */
 async function checkPorts(
-  { name, address, state, status }: NodeSnapshot,
+  { name, address, state, status, otherClusterId }: NodeSnapshot,
   gossipAddress: string | undefined,
 ): Promise<Diagnosis[]> {
+  // The ports belong to an agent of that cluster.
+  if (otherClusterId !== undefined) return [];
   const gossip = await checkPort(`the gossip port of ${name}`, gossipAddress);
   const rpc = await checkPort(`the RPC port of ${name}`, address);
   if (gossip.remedy === undefined) return [gossip, rpc];

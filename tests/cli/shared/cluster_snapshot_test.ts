@@ -1,5 +1,6 @@
 /** Tests the commands that take a snapshot of a cluster that has lost its majority. */
 import assert from "node:assert/strict";
+import { parseEndpoint } from "../../../core/address.ts";
 import { until } from "../../e2e/support/process.ts";
 import { TestCluster } from "../support/cluster.ts";
 
@@ -42,5 +43,29 @@ Deno.test("takeClusterSnapshot() reports the only node that responds within a sh
       );
       assert.match(out, pattern, out + err);
     });
+  }
+});
+
+Deno.test("status and doctor name another cluster that responds at the address of a node", async () => {
+  await using first = await TestCluster.start({ nodeName: "a" });
+  const [seed] = await first.client.members();
+  const joining = { bootstrap: false, joinSeeds: [seed!.address] };
+  await using _second = await TestCluster.start({ ...joining, nodeName: "b" });
+  await using third = await TestCluster.start({ ...joining, nodeName: "c" });
+  await until(
+    "the cluster has three voters",
+    async () => /3 of 3 voters up/.test((await first.run(["status"])).out),
+  );
+  const rpcAddress = parseEndpoint(third.address);
+  await third.stop();
+  await using other = await TestCluster.start({ nodeName: "c", rpcAddress });
+  const { clusterId } = await other.client.status();
+  const { clusterId: ownId } = await first.client.status();
+
+  for (const options of [[], ["--cluster-id", ownId]]) {
+    const { out } = await first.run(["doctor", ...options]);
+    const text = out.replace(/\s+/g, " ");
+    assert.match(text, new RegExp(`c: .* of another cluster, ${clusterId}`));
+    assert.doesNotMatch(text, /Start it again|port of c is unreachable/);
   }
 });

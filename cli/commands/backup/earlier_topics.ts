@@ -119,7 +119,7 @@ function warnOfGap(name: string): void {
   printNotice(
     `warning: cannot check whether an earlier topic had the name ${
       quoteName(name)
-    }, because the archive cannot restore some earlier states. Check that this is the topic that you mean; \`proglog backup verify --deep\` lists the damage`,
+    }, because the archive cannot restore some earlier states. Check that this is the topic that you mean; \`proglog backup restore URL --dry-run\` lists the periods that remain, and \`proglog backup verify --deep\` any damage`,
   );
 }
 

@@ -242,7 +242,7 @@ function notArchivedError(names: readonly string[]): ProglogError {
     "not_found",
     `Cannot restore ${
       names.map(quoteName).join(" and ")
-    }: no state that the archive keeps has ${subject}, in the period that \`proglog backup status\` shows. If the archive has a gap, run \`proglog backup verify --deep\` so that the leader repairs it, or else select an earlier time with --to${
+    }: no state that the archive keeps has ${subject}, in its latest unbroken period. \`proglog backup restore URL --dry-run\` lists all periods. If there is a gap, \`proglog backup verify --deep\` may repair it, or else select a time before it with --to${
       names.length > 1 ? ". Restore them one at a time" : ""
     }`,
   );

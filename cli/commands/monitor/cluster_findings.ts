@@ -76,8 +76,8 @@ export function findProblems(
     ...checkPossibleLoss(snapshot),
     ...checkPin(snapshot),
     ...nodes.flatMap((node) => {
-      const versionFinding = checkVersion(node, snapshot);
-      if (versionFinding !== undefined) return [versionFinding];
+      const cause = checkOtherCluster(node) ?? checkVersion(node, snapshot);
+      if (cause !== undefined) return [cause];
       const findings = checkNode(node, snapshot, clusterTimeMs);
       return wrongClocks.has(node) ? findings.map(qualifyAge) : findings;
     }),
@@ -280,12 +280,6 @@ function checkNode(
       createWarning(`${state}: ${message}`, getHandshakeRemedy(kind)),
     ];
   }
-  if (node.otherClusterId !== undefined) {
-    return [createWarning(
-      `is missing, because the agent at ${node.address} has the data of another cluster, ${node.otherClusterId}, as after a restore. Clients that start now may use either cluster`,
-      "Decide which cluster to keep. Stop the agents of the other one, move their data directories aside, and start them again",
-    )];
-  }
   if (node.closesHandshake && node.state === "alive") {
     return [createWarning(
       `is unreachable at ${node.address}: it closes the connection during the TLS handshake, so its clock or its CA file may be wrong`,
@@ -419,4 +413,19 @@ function suggestRemoval(name: string, snapshot: ClusterSnapshot): string {
   return `, or remove it with \`${
     formatCommand("cluster remove", [name])
   }\`. A reinstalled machine needs a new invitation`;
+}
+
+/** Reports an agent of another cluster at the address of a node. */
+function checkOtherCluster(
+  { name, address, otherClusterId }: NodeSnapshot,
+): Finding | undefined {
+  if (otherClusterId === undefined) return undefined;
+  return {
+    severity: "care",
+    node: name,
+    problem:
+      `is missing, because the agent at ${address} has the data of another cluster, ${otherClusterId}, as after a restore. Clients that start now may use either cluster`,
+    remedy:
+      "Decide which cluster to keep. Stop the agents of the other one, move their data directories aside, and start them again",
+  };
 }

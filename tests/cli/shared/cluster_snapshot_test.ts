@@ -57,9 +57,12 @@ Deno.test("status and doctor name another cluster that responds at the address o
     async () => /3 of 3 voters up/.test((await first.run(["status"])).out),
   );
   const rpcAddress = parseEndpoint(third.address);
-  await third.stop();
-  await using other = await TestCluster.start({ nodeName: "c", rpcAddress });
+  // An empty agent at that address could be added to the first cluster before it bootstraps.
+  await using other = await TestCluster.start({ nodeName: "c" });
   const { clusterId } = await other.client.status();
+  await other.stop();
+  await third.stop();
+  await other.resume({ rpcAddress });
   const { clusterId: ownId } = await first.client.status();
 
   for (const options of [[], ["--cluster-id", ownId]]) {

@@ -42,12 +42,13 @@ export class TestCluster {
   }
 
   /** Starts the agent on its previous port, with its previous data. */
-  async resume() {
+  async resume(changes: object = {}) {
     this.#agent = await startAgent({
       ...agentOptions(this.directory, { kind: "insecure" }),
       rpcAddress: { host: "127.0.0.1", port: this.#port },
       fsync: { kind: "never" },
       ...this.#options,
+      ...changes,
     }, createLogger({ level: "error", format: "text", write: () => {} }));
     this.#port = this.#agent.rpcPort;
   }

@@ -9,7 +9,7 @@ const SEARCH_MAX_MS = 2_000;
 /** The command that shows what an unfinished search has omitted. */
 const LISTINGS = { jobs: "queues jobs", readers: "groups" } as const;
 
-/** What a search examines. */
+/** The kind of item that a search examines. */
 type Subject = keyof typeof LISTINGS;
 
 /** The time limit of the searches of one run of `doctor`. It records those that reach it. */

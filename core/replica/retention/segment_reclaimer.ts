@@ -273,11 +273,9 @@ export class SegmentReclaimer {
     caller: DropCaller,
     getFirstIndexToKeep: () => LogIndex,
   ): Promise<number> {
-    const { snapshots, pendingEntries, repair, manifests, space, reports } =
-      this.#parts;
-    const uploading = reports.isLowOnSpace
-      ? undefined
-      : this.awaitBackup(() => getFirstIndexToKeep() - 1, caller);
+    const { snapshots, pendingEntries, repair, manifests, space } = this.#parts;
+    // The wait is short, so it is worth it even on a full disk: a gap is permanent.
+    const uploading = this.awaitBackup(() => getFirstIndexToKeep() - 1, caller);
     if (uploading !== undefined) await uploading;
     return await this.#serialize(async () => {
       const index = logIndex(getFirstIndexToKeep() - 1);

@@ -1,6 +1,6 @@
-/** Tests a cluster whose disks fill up while its archive is unavailable. */
+/** Tests the backup of a cluster whose disks fill up. */
 import assert from "node:assert/strict";
-import { isProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { Reserve } from "../../../core/disk/reserve.ts";
 import { ArchiveWorld, CLUSTER } from "./archive_world.ts";
 
@@ -62,3 +62,19 @@ for (const outageMs of [10_000, 14_000]) {
     }
   });
 }
+
+Deno.test("a leader that is low on space uploads its entries before it drops them", async () => {
+  await using cluster = new ArchiveWorld();
+  const appendGate: { error?: ProglogError } = {};
+  cluster.ids = ["a"];
+  await cluster.open("a", CLUSTER, { appendGate });
+  await cluster.world.bootstrap("a", cluster.ids);
+  await cluster.enable({ backupIntervalMs: 10_000 });
+  const { replica } = await cluster.backUp();
+  cluster.bucket.faults.delayMaxMs = 100;
+  await cluster.produce(22);
+  appendGate.error = new ProglogError("disk_full", "The disk is full");
+  assert.ok(await cluster.time.settled(replica.trim(replica.stableOffset)) > 0);
+  await cluster.backUp();
+  assert.equal((await cluster.catalog()).getRanges(Infinity).length, 1);
+});

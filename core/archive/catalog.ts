@@ -21,6 +21,9 @@ import {
 /** The folders whose objects show that a cluster has written to a prefix. */
 const FOLDERS = ["bases", "tail", "manifests", "packs"];
 
+/** Maximum number of periods before gaps that a status reports. */
+const EARLIER_PERIODS_MAX = 100;
+
 /** The part of an object store that reads. */
 export type ArchiveReader = Pick<ObjectStore, "get" | "list">;
 
@@ -39,13 +42,17 @@ export interface BackupListing {
   readonly receipts: ReadonlyMap<string, Tail | RestorePoint>;
 }
 
+/** A period to any time of which a cluster can be restored. */
+export interface Period {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
 /** The entries and times to which the chains of a run of tail objects restore. */
-export interface RestorableRange {
+export interface RestorableRange extends Period {
   /** The restore points of the range, oldest first. There is at least one. */
   readonly points: readonly RestorePoint[];
   readonly lastIndex: number;
-  readonly fromMs: number;
-  readonly toMs: number;
 }
 
 /** The usable restore points and tail objects of one cluster. */
@@ -263,6 +270,14 @@ async function* listFolders(store: ArchiveReader) {
     const [prefix = "", folder = "", ...rest] = key.split("/");
     if (rest.length === 1) yield { prefix, folder };
   }
+}
+
+/** Returns the periods of the ranges that a gap separates from the last one. */
+export function getEarlierPeriods(
+  ranges: readonly RestorableRange[],
+): Period[] {
+  return ranges.slice(-1 - EARLIER_PERIODS_MAX, -1)
+    .map(({ fromMs, toMs }) => ({ fromMs, toMs }));
 }
 
 /** Describes the times that can be restored, as a clause of an error message. */

@@ -5,6 +5,7 @@ import type { ObjectStore } from "../object_store.ts";
 import type { LogStarts } from "../pack/manifest.ts";
 import type { Compression } from "../pack/pack_format.ts";
 import type { OffsetRange, Pause } from "../pack/run.ts";
+import type { Period } from "./catalog.ts";
 import type { Hold } from "./owner_objects.ts";
 import type { NodeManifest } from "./survey.ts";
 
@@ -48,6 +49,8 @@ export interface ArchiveStatus {
   readonly restorableFromMs: number | undefined;
   /** The latest time to which the cluster can be restored, if there is one. */
   readonly restorableToMs: number | undefined;
+  /** The periods before `restorableFromMs`, oldest first. A gap follows each one. */
+  readonly earlierPeriods: readonly Period[];
   /** The size of the packs under other prefixes that a restore still needs. */
   readonly borrowedBytes: number;
   /** The requests of other clusters that this one keep its packs. */
@@ -150,4 +153,6 @@ export interface ArchiveReport {
   readonly restorableFromMs: number | undefined;
   /** The latest time to which the cluster can be restored, if there is one. */
   readonly restorableToMs: number | undefined;
+  /** The periods before `restorableFromMs`, oldest first. A gap follows each one. */
+  readonly earlierPeriods: readonly Period[];
 }

@@ -11,7 +11,11 @@ import {
   getIndexRange,
 } from "../pack/pack_format.ts";
 import { NO_PAUSE, type Pause } from "../pack/run.ts";
-import { describeRanges, isHiddenByStepBack } from "./catalog.ts";
+import {
+  describeRanges,
+  getEarlierPeriods,
+  isHiddenByStepBack,
+} from "./catalog.ts";
 import { readManifest, type Reference } from "./manifests.ts";
 import { getObjectName, isObjectError, type ListedObject } from "./objects.ts";
 import { planRestore } from "./restore_plan.ts";
@@ -65,7 +69,8 @@ class Verification {
     if (deep) await this.#runChecks(checks);
     // The cluster may have replaced or swept an object since the first listing.
     if (deep || !isIntact(survey)) survey = await this.#survey();
-    const range = survey.restorable.getRanges(nowMs).at(-1);
+    const ranges = survey.restorable.getRanges(nowMs);
+    const range = ranges.at(-1);
     const oldestMs = range?.points[0]?.timeMs ?? 0;
     const times = isHiddenByStepBack(oldestMs, this.#options)
       ? undefined
@@ -79,6 +84,7 @@ class Verification {
       restorableIndex: range?.lastIndex ?? 0,
       restorableFromMs: times?.fromMs,
       restorableToMs: times?.toMs,
+      earlierPeriods: times === undefined ? [] : getEarlierPeriods(ranges),
     };
   }
 

@@ -42,6 +42,8 @@ export interface ArchivedState {
   readonly lastIndex: number;
   /** The last entry that the archive had when the state was read. */
   readonly archivedIndex: number;
+  /** Whether the archive has later entries, but cannot restore the state at the next one. */
+  readonly precedesGap: boolean;
   /** The time up to which the state is known to be complete. */
   readonly timeMs: number;
 }
@@ -70,13 +72,14 @@ export function readArchivedState(
 
 /** The options of {@link findLastState}. */
 export interface StateSearchOptions extends RestoreReadOptions {
-  /** Called if missing or damaged objects end the search before the oldest restore point. */
+  /** Called once if the search omits states, because objects are missing or damaged. */
   readonly onGap?: (() => void) | undefined;
 }
 
 /**
  * Resolves to the last state up to the target that `isWanted` accepts, or to undefined
- * if the archive can restore none. It goes back one restore point at a time, up to `pointsMax`.
+ * if the archive can restore none. It goes back one restore point at a time, up to `pointsMax`,
+ * and crosses gaps. If `precedesGap` is set, a later state in the gap may have been wanted too.
  */
 export async function findLastState(
   isWanted: (sections: Sections) => boolean,
@@ -98,7 +101,17 @@ export async function findLastState(
     if (listing.points.some(({ validIndex }) => validIndex <= index)) {
       options.onGap?.();
     }
-    return undefined;
+    const earlier = chains.getRanges(Infinity)
+      .findLast(({ lastIndex }) => lastIndex < index);
+    if (earlier === undefined) return undefined;
+    target = { kind: "entry", index: earlier.lastIndex };
+    const rest = { ...options, target, onGap: undefined };
+    // A period that has lost objects is only a longer gap.
+    return await findLastState(isWanted, rest, pointsMax - count)
+      .catch((error) => {
+        if (!isUnrestorable(error)) throw error;
+        return undefined;
+      });
   }
 }
 
@@ -159,8 +172,11 @@ async function replay(
   const isCurrent = stored !== undefined &&
     stored.index >= sections.storage.resetIndex;
   const manifest = isCurrent ? stored : new Manifest();
-  const archivedIndex = read.survey.restorable.lastIndex;
-  return { ...read, sections, manifest, archivedIndex };
+  const { chains, restorable: { lastIndex: archivedIndex } } = read.survey;
+  const precedesGap = read.lastIndex < archivedIndex &&
+    planRestore(chains, { kind: "entry", index: read.lastIndex + 1 }) ===
+      undefined;
+  return { ...read, sections, manifest, archivedIndex, precedesGap };
 }
 
 /**

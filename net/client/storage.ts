@@ -172,6 +172,11 @@ export interface ArchiveReport {
   readonly restorableFromMs: number;
   /** The latest time that can be restored, or 0 if there is none. */
   readonly restorableToMs: number;
+  /** The last 100 periods before `restorableFromMs`, oldest first. A gap follows each one. */
+  readonly earlierPeriods: readonly {
+    readonly fromMs: number;
+    readonly toMs: number;
+  }[];
 }
 
 /** The options of {@link Storage.verify}. */

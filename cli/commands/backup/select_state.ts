@@ -110,6 +110,7 @@ async function findState(
     for (const id of ids) if (id !== undefined) seen.add(id);
     return ids.every((id) => id !== undefined && getLiveName(id) === undefined);
   }, options);
+  if (deleted?.precedesGap) throw deletedInGapError(names, deleted);
   if (deleted !== undefined) {
     const skipped = [...seen].flatMap((id) => getLiveName(id) ?? []);
     return {
@@ -121,6 +122,7 @@ async function findState(
     ? await findLastState((it) => !findIds(it).includes(undefined), options)
     : undefined;
   if (state === undefined) throw notArchivedError(names);
+  if (state.precedesGap) throw deletedInGapError(names, state);
   return { state };
 }
 
@@ -242,9 +244,23 @@ function notArchivedError(names: readonly string[]): ProglogError {
     "not_found",
     `Cannot restore ${
       names.map(quoteName).join(" and ")
-    }: no state that the archive keeps has ${subject}, in its latest unbroken period. \`proglog backup restore URL --dry-run\` lists all periods. If there is a gap, \`proglog backup verify --deep\` may repair it, or else select a time before it with --to${
+    }: no state that the archive keeps has ${subject}. \`proglog backup status\` lists the periods that it can restore${
       names.length > 1 ? ". Restore them one at a time" : ""
     }`,
+  );
+}
+
+function deletedInGapError(
+  names: readonly string[],
+  { lastIndex, timeMs }: ArchivedState,
+): ProglogError {
+  return new ProglogError(
+    "conflict",
+    `Cannot restore ${
+      names.map(quoteName).join(" and ")
+    } completely: the deletion is in a gap of the archive, which starts at ${
+      formatIsoTime(timeMs)
+    }. \`proglog backup verify --deep\` may repair the gap. Otherwise, give up the writes after that time with --to-entry ${lastIndex}`,
   );
 }
 
@@ -259,7 +275,8 @@ export async function readTargetState(
 ): Promise<ArchivedState> {
   const state = await readCompleteState(client, names, options);
   const { sections: { logs, transactions }, lastIndex, archivedIndex } = state;
-  if (transactions.open.size === 0 || lastIndex >= archivedIndex) return state;
+  const hasNext = lastIndex < archivedIndex && !state.precedesGap;
+  if (transactions.open.size === 0 || !hasNext) return state;
   const target = { kind: "entry", index: lastIndex + 1 } as const;
   const next = (await readArchivedState({ ...options, target })).sections.logs;
   const deleted = names.filter((name) =>

@@ -197,7 +197,9 @@ function findLostHistory(
   { archiveKeepMs = Infinity }: Partial<StorageSettings>,
 ): LostHistory | undefined {
   const { backup } = requireClusterStorage(snapshot);
-  const fromMs = Number(backup?.restorableFromMs ?? 0);
+  const fromMs = Number(
+    backup?.earlierPeriods[0]?.fromMs ?? backup?.restorableFromMs ?? 0,
+  );
   const toMs = getReferenceTimeMs(snapshot.nodes, Date.now()) - archiveKeepMs;
   return fromMs > 0 && fromMs < toMs ? { fromMs, toMs } : undefined;
 }

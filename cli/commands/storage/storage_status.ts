@@ -52,6 +52,9 @@ type Milliseconds = number | bigint | undefined;
 const DAMAGE_CAVEAT =
   "unless an object was just lost or is damaged; `proglog backup verify --deep` checks that";
 
+/** Maximum number of periods before gaps that are printed. */
+const PERIODS_MAX = 5;
+
 /** Creates the `proglog backup status` command. */
 export function statusCommand(): AnyCommand {
   const command = defineCommand("status", {
@@ -205,7 +208,28 @@ function formatBackup(
     isUnchecked && "as of the last successful check",
     hasDamagedPack && "unless that needs a damaged pack",
   ].filter(Boolean).join(", ");
-  return [summary, DAMAGE_CAVEAT];
+  return [summary, DAMAGE_CAVEAT, ...formatEarlierPeriods(backup)];
+}
+
+/** Returns a line for each of the last gaps in an archive, with the period before it. */
+export function formatEarlierPeriods({ earlierPeriods }: {
+  readonly earlierPeriods: readonly {
+    readonly fromMs: Milliseconds;
+    readonly toMs: Milliseconds;
+  }[];
+}): string[] {
+  const lines = earlierPeriods.slice(-PERIODS_MAX).reverse()
+    .map(({ fromMs, toMs }) =>
+      `before a gap, ${
+        formatRestorableRange({
+          restorableFromMs: fromMs,
+          restorableToMs: toMs,
+        })
+      }`
+    );
+  return earlierPeriods.length > PERIODS_MAX
+    ? [...lines, "--json lists even earlier periods"]
+    : lines;
 }
 
 /** Formats the restorable times exactly, so that `restore --to` accepts both. */

@@ -25,7 +25,10 @@ import {
   toPlainJson,
 } from "../../terminal/output.ts";
 import { StatusLine } from "../../terminal/status_line.ts";
-import { formatRestorableRange } from "./storage_status.ts";
+import {
+  formatEarlierPeriods,
+  formatRestorableRange,
+} from "./storage_status.ts";
 
 const LOSS_HINT =
   "  `proglog repair accept-loss --dry-run` lists those that no intact block and no node has";
@@ -95,8 +98,9 @@ function formatReport(
   describe: LogDescriber,
   { deep }: { readonly deep: boolean },
 ): string[] {
+  const gaps = formatEarlierPeriods(report);
   const verdict = deep
-    ? "the archive is intact"
+    ? gaps.length === 0 ? "the archive is intact" : "every object is intact"
     : "no object is missing or truncated";
   const caveat = deep || report.restorableToMs === 0
     ? ""
@@ -113,6 +117,7 @@ function formatReport(
       : `the archive has ${problemCount} ${
         problemCount === 1 ? "problem" : "problems"
       }. The leader replaces the objects whose contents it still has, so repeat this command in a minute`,
+    ...gaps,
   ];
 }
 

@@ -105,6 +105,7 @@ export class ArchiveManager {
       restorePointCount: 0,
       restorableFromMs: undefined,
       restorableToMs: undefined,
+      earlierPeriods: [],
       borrowedBytes: 0,
       holds: [],
       lastError: undefined,
@@ -133,6 +134,7 @@ export class ArchiveManager {
       restorableIndex: 0,
       restorableFromMs: undefined,
       restorableToMs: undefined,
+      earlierPeriods: [],
     };
   }
 

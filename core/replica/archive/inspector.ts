@@ -5,8 +5,10 @@
  */
 import {
   type Catalog,
+  getEarlierPeriods,
   isHiddenByStepBack,
   isInFuture,
+  type Period,
 } from "../../archive/catalog.ts";
 import {
   getObjectName,
@@ -58,6 +60,8 @@ export interface Restorable {
   /** The times of the range; undefined if a wrong clock has put them in the future. */
   readonly fromMs?: number;
   readonly toMs?: number;
+  /** The periods before the gaps that precede the range, if its times are known. */
+  readonly earlierPeriods?: readonly Period[];
 }
 
 /** The outcome of the last inspection. */
@@ -116,11 +120,11 @@ export class Inspector {
       chain.lastIndex > restorable.lastIndex;
     const { lastIndex } = isContinued ? chain : restorable;
     if (this.#hasWrongTimes || this.#isClockBehind) return { lastIndex };
-    const { fromMs } = restorable;
+    const { fromMs, earlierPeriods } = restorable;
     const toMs = isContinued && !this.#isInFuture(chain.toMs)
       ? Math.max(fromMs, chain.toMs)
       : restorable.toMs;
-    return { lastIndex, fromMs, toMs };
+    return { lastIndex, fromMs, toMs, earlierPeriods };
   }
 
   /** Whether the last survey ran under a clock that has since been set back or ahead. */
@@ -256,15 +260,20 @@ export class Inspector {
   ): void {
     const { clock } = this.#parts.options;
     const restorable = survey.restorable.without(expiredPoints);
-    const range = restorable.getRanges(clock.wallMs()).at(-1);
+    const ranges = restorable.getRanges(clock.wallMs());
+    const range = ranges.at(-1);
     const isComplete = reaches(restorable, belief.backedUpIndex);
     const damage = isComplete ? undefined : explainDamage(survey, LATEST);
     const oldestMs = range?.points[0]?.timeMs ?? 0;
     this.#belief = belief;
     this.#findings = {
       ignoredTimeMs: this.#isInFuture(oldestMs) ? oldestMs : undefined,
-      restorable: range &&
-        { lastIndex: range.lastIndex, fromMs: range.fromMs, toMs: range.toMs },
+      restorable: range && {
+        lastIndex: range.lastIndex,
+        fromMs: range.fromMs,
+        toMs: range.toMs,
+        earlierPeriods: getEarlierPeriods(ranges),
+      },
       isComplete,
       pointCount: survey.chains.without(expiredPoints).points.length,
       borrowedBytes: survey.sources.values().reduce(

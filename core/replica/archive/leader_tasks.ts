@@ -233,6 +233,7 @@ export class LeaderTasks {
       restorePointCount: inspector.restorePointCount,
       restorableFromMs: restorable?.fromMs,
       restorableToMs: restorable?.toMs,
+      earlierPeriods: restorable?.earlierPeriods ?? [],
       borrowedBytes: inspector.borrowedBytes,
       holds: claim.denial ? [] : claim.holds,
       lastError: claim.denial ?? this.#backupTask.error ??

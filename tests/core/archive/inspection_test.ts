@@ -193,7 +193,7 @@ Deno.test("the leader repairs the history before its newest restore point", asyn
   assert.deepEqual((await cluster.verify()).problems, []);
 });
 
-Deno.test("the status reports only the times after a hole that cannot be filled", async () => {
+Deno.test("the status reports the periods before and after a hole that cannot be filled", async () => {
   await using cluster = await ArchiveWorld.create(["a"]);
   await cluster.produce(120);
   const node = await cluster.backUp();
@@ -206,7 +206,18 @@ Deno.test("the status reports only the times after a hole that cannot be filled"
   const fromMs = node.replica.archiveStatus.restorableFromMs!;
   assert.ok(fromMs > restorableFromMs! + 200);
   assert.ok((await cluster.readRestored(cluster.to(fromMs))).length > 20);
-  assert.equal((await cluster.verify()).restorableFromMs, fromMs);
+  const report = await cluster.verify();
+  assert.equal(report.restorableFromMs, fromMs);
+  assert.deepEqual(
+    node.replica.archiveStatus.earlierPeriods,
+    report.earlierPeriods,
+  );
+  const [earlier, ...others] = report.earlierPeriods;
+  assert.deepEqual([earlier!.fromMs, others], [restorableFromMs, []]);
+  assert.ok(earlier!.toMs < fromMs);
+  assert.ok(
+    (await cluster.readRestored(cluster.to(earlier!.toMs))).length <= 20,
+  );
   await cluster.untilProblem(node, undefined);
 });
 

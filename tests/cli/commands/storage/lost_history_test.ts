@@ -6,7 +6,7 @@ import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
 Deno.test("describeLoss() warns if a wrong clock hides the restorable times", () => {
   const describe = (change: { behindMs: number; archiveKeepMs: number }) => {
     const storage = {
-      backup: { restorableFromMs: 0n },
+      backup: { restorableFromMs: 0n, earlierPeriods: [] },
       settings: { archiveKeepMs: BigInt(DAY_MS) },
     };
     const nodes = [change.behindMs, 0, 0].map((behindMs, n) => ({

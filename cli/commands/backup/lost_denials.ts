@@ -11,7 +11,7 @@ import {
 
 /**
  * Resolves to a warning for each topic whose former name has a denial that its new name lacks.
- * It checks nothing if the caller may not describe the cluster.
+ * If the denials cannot be listed, each warning says that instead.
  */
 export async function describeLostDenials(
   { client, contents, status }: SelectionContext & {
@@ -24,8 +24,13 @@ export async function describeLostDenials(
       const source = partitions.find(({ name }) => name === topic)?.log.name;
       return source === undefined || source === topic ? [] : { source, topic };
     });
-  if (renamed.length === 0 || status === undefined) return [];
-  const denials = await listDenials(client);
+  if (renamed.length === 0) return [];
+  const denials = status && await listDenials(client);
+  if (denials === undefined) {
+    return renamed.map(({ source, topic }) =>
+      `warning: cannot list the denials, so one on topic ${source} may not cover its copy ${topic}. An operator can check that with \`proglog access list\``
+    );
+  }
   const listRules = (name: string): Set<string> =>
     new Set(
       denials.filter(({ resource }) => matchesPattern(resource, name))
@@ -40,8 +45,10 @@ export async function describeLostDenials(
     );
 }
 
-/** Resolves to the cluster's denials on topics. */
-async function listDenials({ access }: ProglogClient): Promise<GrantInfo[]> {
+/** Resolves to the cluster's denials on topics, or to undefined if they are unknown. */
+async function listDenials(
+  { access }: ProglogClient,
+): Promise<GrantInfo[] | undefined> {
   const denials: GrantInfo[] = [];
   try {
     for await (const entry of access.list({ kinds: ["grant"] })) {
@@ -51,6 +58,9 @@ async function listDenials({ access }: ProglogClient): Promise<GrantInfo[]> {
   } catch (error) {
     // An older agent stores no denials, and a warning must not stop a restore.
     if (!isProglogError(error)) throw error;
+    if (["permission_denied", "unavailable"].includes(error.code)) {
+      return undefined;
+    }
   }
   return denials;
 }

@@ -13,4 +13,9 @@ Deno.test("restore --topic warns if a denial does not cover the new name", () =>
       (await run(`backup restore $D/f --topic pay=${name}`)).err;
     assert.match(await restore("old"), /pay has a denial .* its copy old\./);
     assert.doesNotMatch(await restore("pay-old"), /denial that/);
+
+    const { out } = await run("users create bob --grant all:*");
+    const env = { PROGLOG_AUTH_TOKEN: out.trim() };
+    const { err } = await run("backup restore $D/f --topic pay=bobs", { env });
+    assert.match(err, /cannot list the denials, so one on topic pay may not/);
   }));

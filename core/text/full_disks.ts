@@ -2,7 +2,7 @@
 
 const PREFIX = "no majority has space; the disk is full on ";
 
-/** Formats the reason for the followers with these names. */
+/** Formats the reason for the nodes with these names. The leader is among them if it is low on space. */
 export function formatFullFollowers(names: readonly string[]): string {
   return `${PREFIX}${names.join(", ")}`;
 }

@@ -323,7 +323,7 @@ export class StorageReports {
 
   /**
    * Returns an error if no entry can be committed without a follower whose disk
-   * is full.
+   * is full. It names those followers, and this node if it is low on space too.
    */
   #checkMajority(): ProglogError | undefined {
     const { options, loop: { raft: { configuration } } } = this.#parts;
@@ -341,6 +341,11 @@ export class StorageReports {
       fullNodeNames.length === 0 || writableCount >= majority(voters.length)
     ) {
       return undefined;
+    }
+    // A leader that is low on space rejects records even after its followers have recovered.
+    if (options.appendGate?.error !== undefined) {
+      const { nodeId } = options;
+      fullNodeNames.unshift(findMember(configuration, nodeId)?.name ?? nodeId);
     }
     return new ProglogError(
       "disk_full",

@@ -3,6 +3,7 @@
  * and only deleting records can free any.
  */
 import assert from "node:assert/strict";
+import { ProglogError } from "../../../core/errors.ts";
 import { type LogId, offset } from "../../../core/ids.ts";
 import { SYNC_COMPRESSION } from "../../support/sync_compression.ts";
 import {
@@ -320,4 +321,27 @@ Deno.test("a leader accepts records after the removal of its only follower, whos
   );
   assert.equal(log.stableOffset, stableOffset + 1);
   await world.stopAll();
+});
+
+Deno.test("a leader that is low on space names its own disk with the full disks of its followers", async () => {
+  const appendGate: { error: ProglogError | undefined } = { error: undefined };
+  const world = await ReplicaWorld.create(THREE, { appendGate });
+  const leader = await world.leader();
+  const followers = world.getFollowers(leader);
+  for (const { disk } of followers) disk.setFreeBytes(0);
+  const propose = () =>
+    leader.replica.propose({
+      records: encodeValues(VALUES),
+      count: COUNT,
+    });
+  const pending = Promise.allSettled([propose()]);
+  await world.time.run(1_000);
+  assert.match(leader.replica.stats.appendBlocked, /full on \w, \w$/);
+
+  appendGate.error = new ProglogError("disk_full", "the disk is full");
+  await world.time.run(1_000);
+  assert.equal(leader.replica.stats.appendBlocked, "the disk is full");
+  await assert.rejects(async () => await propose(), /full on a, b, c$/);
+  await world.stopAll();
+  await pending;
 });

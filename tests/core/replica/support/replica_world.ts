@@ -75,6 +75,8 @@ export interface WorldOptions {
   readonly seed?: number;
   readonly raft?: ReplicaOptions["raft"];
   readonly checkpointBytes?: number;
+  /** The append gate that all nodes share. */
+  readonly appendGate?: ReplicaOptions["appendGate"];
   readonly scrub?: ReplicaOptions["scrub"];
   readonly retention?: ReplicaOptions["retention"];
   readonly sections?: ReplicaOptions["sections"];
@@ -333,6 +335,7 @@ export class ReplicaWorld {
       retention: this.#options.retention ??
         { bytesMax: undefined, ageMaxMs: undefined },
       ...(this.#options.sections && { sections: this.#options.sections }),
+      ...(this.#options.appendGate && { appendGate: this.#options.appendGate }),
       ...(this.#options.scrub && { scrub: this.#options.scrub }),
       ...(this.#options.packs !== false && {
         packs: { ...PACK_OPTIONS, ...this.#options.packs },

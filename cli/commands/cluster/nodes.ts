@@ -120,14 +120,13 @@ export function drainCommand(): AnyCommand {
         (client) => client.drain({ end, mode }),
       );
       const shouldApply = mode === "do";
+      const warnings = end ? [] : await checkStop(options, plan, nodeName);
       const extraFields = {
         node: nodeName,
         drained: shouldApply && !end,
         leads: isStillLeader,
+        warnings,
       };
-      const overcount = end
-        ? undefined
-        : await warnOfStop(options, plan, nodeName);
       if (options.json) return printPlan(plan, { ...options, extraFields });
       if (end) {
         return printEscaped(
@@ -137,9 +136,8 @@ export function drainCommand(): AnyCommand {
       const lines = shouldApply
         ? [`${nodeName} is drained`]
         : formatDrainPlan(plan, nodeName);
-      const warning = describeMajorityLoss(plan, nodeName) ?? overcount;
       for (const line of lines) printEscaped(line);
-      if (warning !== undefined) printEscaped(warning);
+      for (const warning of warnings) printEscaped(`WARNING: ${warning}`);
       if (!shouldApply) return;
       for (const remark of plan.remarks) printNotice(remark);
       if (isStillLeader) {
@@ -174,6 +172,20 @@ function formatDrainEnd(
     return `would return node ${nodeName} to service`;
   }
   return `${nodeName} is ${wasDrained ? "no longer" : "not"} drained`;
+}
+
+/**
+ * Checks the stop of a node. It resolves to the warnings about the majority, and prints
+ * those about single nodes.
+ */
+async function checkStop(
+  options: ClientOptions,
+  plan: Plan,
+  drained: string,
+): Promise<string[]> {
+  const overcount = await warnOfStop(options, plan, drained);
+  const warning = describeMajorityLoss(plan, drained) ?? overcount;
+  return warning === undefined ? [] : [warning];
 }
 
 /**
@@ -226,7 +238,7 @@ function describeMajorityLoss(
   const remedy = quorum < names.length
     ? "Start the other nodes first"
     : "Add a node first, or expect an outage";
-  return `WARNING: stopping ${nodeName} now would end the majority, and all writes would fail. ${remedy}`;
+  return `stopping ${nodeName} now would end the majority, and all writes would fail. ${remedy}`;
 }
 
 /** Returns options that connect only to the named node, or `options` without a name. */

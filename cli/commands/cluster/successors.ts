@@ -89,7 +89,7 @@ export function describeOvercount(
   const risk = remainingCount < quorum
     ? `, and stopping ${drained} may end the majority`
     : "";
-  return `WARNING: ${
+  return `${
     silent.join(" and ")
   } did not respond, but the cluster has not reported that yet. The count of reachable voters may be too high${risk}`;
 }

@@ -2,7 +2,7 @@
  * Tests of `servers`, `members` and `gossip keys` against an in-process agent.
  */
 import assert from "node:assert/strict";
-import { until } from "../../../e2e/support/process.ts";
+import { until, Workspace } from "../../../e2e/support/process.ts";
 import { join } from "node:path";
 import type { AgentOptions } from "../../../../net/agent/agent_config.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
@@ -98,3 +98,36 @@ Deno.test("drain warns of a certificate file that the agent could not use after 
     Deno.writeTextFileSync(`${directory}/peer.pem`, "damaged");
     await until("the warning", async () => warning.test(await drain()));
   }));
+
+Deno.test("drain --json warns that the plan counts a voter that does not respond", () =>
+  Workspace.use(async (workspace) => {
+    // The leader counts a silent voter for an election timeout.
+    const flags = ["--insecure", "--election-timeout", "5s"];
+    const a = await workspace.agent({
+      name: "a",
+      args: [...flags, "--bootstrap"],
+    });
+    const args = [...flags, "--join", `${a.host}:${a.gossipPort}`];
+    await workspace.agent({ name: "b", args });
+    const c = await workspace.agent({ name: "c", args });
+    const run = (line: string) =>
+      proglog([...line.split(" "), "--insecure", ...a.address]);
+    await until(
+      "three voters",
+      async () => /3 of 3/.test((await run("status --check")).out),
+    );
+    const readWarnings = async (): Promise<string[]> => {
+      const { code, out, err } = await run("cluster drain --dry-run --json");
+      assert.equal(code, 0, err);
+      return JSON.parse(out).warnings;
+    };
+    assert.deepEqual(await readWarnings(), []);
+
+    c.kill("SIGSTOP");
+    using cleanup = new DisposableStack();
+    cleanup.defer(() => c.kill("SIGCONT"));
+    assert.match(
+      (await readWarnings()).join("\n"),
+      /^c did not respond, .* stopping a may end the majority$/m,
+    );
+  }, { commands: "process" }));

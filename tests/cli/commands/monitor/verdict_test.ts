@@ -454,7 +454,7 @@ Deno.test("describeOvercount() warns if a plan counts a voter that does not resp
     }, "c");
   assert.match(
     describe(3),
-    /^WARNING: b did not respond.* stopping c may end the majority$/,
+    /^b did not respond.* stopping c may end the majority$/,
   );
   assert.equal(describe(2), undefined);
 });

@@ -4,9 +4,11 @@
  */
 import { parseEndpoint } from "../../core/address.ts";
 import { isProglogError } from "../../core/errors.ts";
+import { formatClockHint } from "../../core/text/due_times.ts";
 import type { Age } from "../../core/timing/age.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
 import { isLoopback } from "../../net/auth/loopback.ts";
+import type { JobInfo } from "../../net/client/mod.ts";
 import { getHostName } from "../../net/os/process.ts";
 import { findSourceAddress } from "../../net/os/routes.ts";
 import type { ClientOptions } from "../options/options.ts";
@@ -18,6 +20,7 @@ import {
   describeLocalSkew,
   describeWrongAges,
   findWrongClocks,
+  getLeaderSkewMs,
   getReferenceTimeMs,
 } from "./wrong_clocks.ts";
 
@@ -92,20 +95,50 @@ export async function surveyClusterSkewMs(
 }
 
 /**
- * Prints a warning if the leader has computed `ages` with a wrong clock. Checking the
- * clocks takes a request to each node, so it does that only if an age exceeds a minute, or
- * is unknown, as a clock that is behind makes it.
+ * Prints a warning if the leader has computed `ages` with a wrong clock, and resolves to
+ * the result of `getLeaderSkewMs`. Checking the clocks takes a request to each node, so it
+ * does that only if an age exceeds a minute, or is unknown, as a clock that is behind makes it.
  */
-export async function warnOfWrongAges(
+export async function checkAges(
   options: ClientOptions,
   ages: readonly (Age | undefined)[],
-): Promise<void> {
+): Promise<number> {
   const isSuspect = (age: Age | undefined): boolean =>
     age !== undefined && (age.ageMs > MINUTE_MS || age.ageMinMs === 0);
-  if (!ages.some(isSuspect)) return;
-  const snapshot = await tryQueryStatus(options, takeClusterSnapshot);
-  const warning = describeLeaderClock(snapshot?.nodes ?? []);
+  if (!ages.some(isSuspect)) return 0;
+  const nodes = await tryListNodes(options);
+  const warning = describeLeaderClock(nodes);
   if (warning !== undefined) printNotice(warning);
+  return getLeaderSkewMs(nodes, Date.now());
+}
+
+/**
+ * Prints a warning if the leader has decided the states of `jobs` with a wrong clock. It
+ * checks the clocks only if a state contradicts its due time at `nowMs`.
+ */
+export async function warnOfWrongStates(
+  options: ClientOptions,
+  jobs: readonly JobInfo[],
+  nowMs: number,
+): Promise<void> {
+  const isSuspect = ({ state, dueMs = nowMs }: JobInfo): boolean =>
+    formatClockHint(state, dueMs - nowMs) !== "";
+  if (!jobs.some(isSuspect)) return;
+  const nodes = await tryListNodes(options);
+  const timing = getLeaderSkewMs(nodes, Date.now()) > 0 ? "early" : "late";
+  for (const [{ name, role }, problem] of findWrongClocks(nodes, Date.now())) {
+    if (role !== "leader") continue;
+    printNotice(
+      `warning: delayed jobs and retries start ${timing}, because ${name} leads and ${problem}`,
+    );
+  }
+}
+
+/** Lists the nodes with their status. The list is empty if that is not permitted, or fails. */
+async function tryListNodes(
+  options: ClientOptions,
+): Promise<readonly NodeSnapshot[]> {
+  return (await tryQueryStatus(options, takeClusterSnapshot))?.nodes ?? [];
 }
 
 /** Returns the warning about ages if the leader's clock is wrong. */

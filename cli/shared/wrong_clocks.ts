@@ -81,6 +81,23 @@ export function getReferenceTimeMs(
   return differs && !sole.hasJumped ? nowMs + sole.aheadMs : nowMs;
 }
 
+/**
+ * Returns how far the leader's clock is ahead of the right time, or a negative number if
+ * it is behind. It is 0 unless `findWrongClocks` reports that clock.
+ */
+export function getLeaderSkewMs(
+  nodes: readonly (ReportingNode & { readonly role: string })[],
+  nowMs: number,
+): number {
+  const leader = nodes.find(({ role }) => role === "leader");
+  if (!leader || !findWrongClocks(nodes, nowMs).has(leader)) return 0;
+  const readings = nodes.flatMap((node) => readClock(node, nowMs) ?? []);
+  const own = readings.find(({ node }) => node === leader)!;
+  const reference = findReference(readings.filter((it) => !it.hasJumped));
+  const isConfirmed = reference !== undefined && !agree(own, reference);
+  return own.aheadMs - (isConfirmed ? reference.aheadMs : 0);
+}
+
 /** Describes a local clock that the cluster's clock is `skewMs` ahead of. */
 export function describeLocalSkew(skewMs: number): string {
   return `this machine's clock is ${formatSkew(-skewMs)} the cluster's`;

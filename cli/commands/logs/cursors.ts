@@ -46,7 +46,9 @@ import {
   formatReaderName,
 } from "../../shared/queue_names.ts";
 import { describeCursor } from "../../../core/text/vocabulary.ts";
-import { formatLagAge } from "../../shared/cursor_lag.ts";
+import { formatLagAge, getLagAge } from "../../shared/cursor_lag.ts";
+import { checkAges } from "../../shared/cluster_time.ts";
+import { boundCursorAge, boundQueueAge } from "../../shared/skewed_ages.ts";
 
 /** Creates the `proglog cursors` command. */
 export function cursorsCommand(): AnyCommand {
@@ -70,10 +72,13 @@ function listCommand(): AnyCommand {
     .addOption(topicOption("only cursors of the partitions of this topic"))
     .action(async (values, cmd) => {
       const options = readClientOptions(cmd);
-      const { cursors, queues } = await withClient(
+      const reported = await withClient(
         options,
         (client) => listCursors(client, values),
       );
+      const skewMs = await checkAges(options, reported.cursors.map(getLagAge));
+      const cursors = reported.cursors.map((it) => boundCursorAge(it, skewMs));
+      const queues = reported.queues.map((it) => boundQueueAge(it, skewMs));
       await warnIfFiltered(
         options,
         toReaderPermissions(["cursor", "queue"], values.topic ?? values.log),

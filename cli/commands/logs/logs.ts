@@ -72,7 +72,9 @@ import { isProglogError } from "../../../core/errors.ts";
 import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { isReplaced } from "../../options/former_commands.ts";
 import { toPartition } from "../../shared/partitions.ts";
-import { readClusterTimeMs } from "../../shared/cluster_time.ts";
+import { checkAges, readClusterTimeMs } from "../../shared/cluster_time.ts";
+import { getLagAge } from "../../shared/cursor_lag.ts";
+import { boundCursorAge } from "../../shared/skewed_ages.ts";
 
 /** Creates the `proglog logs` command. */
 export function logsCommand(): AnyCommand {
@@ -269,7 +271,9 @@ export async function describeLog(
       advice,
       () => client.logs.describe(log),
     );
-    const cursors = await Array.fromAsync(client.cursors.list({ log }));
+    const reported = await Array.fromAsync(client.cursors.list({ log }));
+    const skewMs = await checkAges(options, reported.map(getLagAge));
+    const cursors = reported.map((it) => boundCursorAge(it, skewMs));
     if (options.json) {
       return printJson({
         ...logToJson(info),

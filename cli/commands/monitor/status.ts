@@ -80,8 +80,12 @@ import {
   type TopicRow,
   type View,
 } from "../topics/topic_output.ts";
-import { getClusterTimeMs } from "../../shared/wrong_clocks.ts";
+import {
+  getClusterTimeMs,
+  getLeaderSkewMs,
+} from "../../shared/wrong_clocks.ts";
 import { lacksTopics } from "../../shared/partitions.ts";
+import { boundQueueAge } from "../../shared/skewed_ages.ts";
 
 /** Creates the `proglog status` command. */
 export function statusCommand(): AnyCommand {
@@ -172,7 +176,9 @@ async function renderStatus(
       remedy: "Try `proglog topics` and `proglog queues`",
     });
   }
-  const { logs: topicLogs, queues = [] } = value ?? {};
+  const topicLogs = value?.logs;
+  const skewMs = getLeaderSkewMs(snapshot.nodes, Date.now());
+  const queues = value?.queues.map((it) => boundQueueAge(it, skewMs)) ?? [];
   const logs = topicLogs?.slice(0, ROWS_MAX + 1) ?? listReportedLogs(snapshot);
   findings.push(...(await judgeQueues(queues, snapshot, options)).stuck);
   // The logs in a node's status stand for the whole store, so they are not topics.

@@ -17,6 +17,8 @@ import {
 import type { ClientOptions } from "../../options/options.ts";
 import { listQueues } from "../../shared/queue_table.ts";
 import { estimateQuantile } from "../../../core/collections/quantile.ts";
+import { boundCursorAge, boundQueueAge } from "../../shared/skewed_ages.ts";
+import { getLeaderSkewMs } from "../../shared/wrong_clocks.ts";
 
 /** The state of the cluster at one point in time. */
 export interface Sample {
@@ -43,7 +45,15 @@ export async function takeSample(options: ClientOptions): Promise<Sample> {
     }),
   );
   const lists = value ?? { logs: [], cursors: [], queues: [] };
-  return { atMs: performance.now(), snapshot, ...lists, failure };
+  const skewMs = getLeaderSkewMs(snapshot.nodes, Date.now());
+  return {
+    atMs: performance.now(),
+    snapshot,
+    logs: lists.logs,
+    cursors: lists.cursors.map((it) => boundCursorAge(it, skewMs)),
+    queues: lists.queues.map((it) => boundQueueAge(it, skewMs)),
+    failure,
+  };
 }
 
 /**

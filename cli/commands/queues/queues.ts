@@ -69,10 +69,12 @@ import { getPlace } from "../../shared/queue_names.ts";
 import { isOneOfSeveral, listLogsIfPossible } from "../../shared/partitions.ts";
 import { describePartition } from "../../../core/text/vocabulary.ts";
 import {
+  checkAges,
   readClusterSkewMs,
   readClusterTimeMs,
-  warnOfWrongAges,
+  warnOfWrongStates,
 } from "../../shared/cluster_time.ts";
+import { boundQueueAge } from "../../shared/skewed_ages.ts";
 
 const LIMIT_DEFAULT = 100;
 /** Maximum time for which one request waits for a job. */
@@ -115,7 +117,7 @@ function listCommand(): AnyCommand {
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
       const { log, topic } = cmd.opts();
-      const queues = await withClient(options, async (client) => {
+      const reported = await withClient(options, async (client) => {
         const listed = topic === undefined
           ? await listLogQueues(client, log)
           : await listTopicQueues(client, { name: topic });
@@ -127,12 +129,13 @@ function listCommand(): AnyCommand {
         options,
         toReaderPermissions(["queue"], topic ?? log),
       );
+      const skewMs = await checkAges(options, reported.map((it) => it.oldest));
+      const queues = reported.map((it) => boundQueueAge(it, skewMs));
       if (options.json) return printJson({ queues: queues.map(queueToJson) });
       if (queues.length === 0) {
         const name = topic ?? log;
         return printEscaped(name ? `no queues on topic ${name}` : "no queues");
       }
-      await warnOfWrongAges(options, queues.map((it) => it.oldest));
       const width = outputWidth();
       for (const line of formatQueueTable(queues, width)) printEscaped(line);
       const notices = queues.flatMap(findQueueProblems)
@@ -231,6 +234,7 @@ function showCommand(): AnyCommand {
         } else {
           const logs = await describeJobLogs(client, info, [job]);
           const nowMs = await readClusterTimeMs(options);
+          await warnOfWrongStates(options, [job], nowMs);
           const shown = isTerminal("stdout") ? trimResult(job) : job;
           formatJobDetails(shown, info, nowMs, logs).forEach(printEscaped);
         }
@@ -349,6 +353,7 @@ async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
   const options = readClientOptions(command);
   const skewMs = options.json ? 0 : await readClusterSkewMs(options);
   await withClient(options, async (client) => {
+    const listed: (readonly JobInfo[])[] = [];
     for (const info of await selectQueues(client, selection)) {
       const place = getPlace(info);
       const hasHeading = selection.kind === "topic" && isOneOfSeveral(place);
@@ -365,7 +370,9 @@ async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
         ? await describeJobLogs(client, info, listing.jobs)
         : {};
       printJobs(listing, { ...options, emptyMessage, logs, skewMs });
+      if (isTable) listed.push(listing.jobs);
     }
+    await warnOfWrongStates(options, listed.flat(), Date.now() + skewMs);
   });
 }
 

@@ -64,10 +64,8 @@ import {
   type ReaderFilter,
 } from "./readers.ts";
 import { formatConfigs } from "./topic_output.ts";
-import {
-  readClusterTimeMs,
-  warnOfWrongAges,
-} from "../../shared/cluster_time.ts";
+import { checkAges, readClusterTimeMs } from "../../shared/cluster_time.ts";
+import { boundGroupAges } from "../../shared/skewed_ages.ts";
 
 /** Creates the `proglog groups` command. */
 export function groupsCommand(): AnyCommand {
@@ -93,7 +91,7 @@ function listCommand(): AnyCommand {
     .action(async ({ topic, prefix = "", ...values }, cmd) => {
       const filter = toFilter(values);
       const options = readClientOptions(cmd);
-      const readers = await withClient(options, async (client) => {
+      const reported = await withClient(options, async (client) => {
         const groups: Reader[] = await Array.fromAsync(
           client.groups.list({ ...filter, ...(topic && { topic }) }),
         );
@@ -111,6 +109,8 @@ function listCommand(): AnyCommand {
         toViewPermission("group", prefix),
         ...toReaderPermissions(["cursor", "queue"], topic),
       ]);
+      const skewMs = await checkAges(options, reported.map(({ lag }) => lag));
+      const readers = reported.map((it) => boundGroupAges(it, skewMs));
       if (options.json) {
         const list = (kind: Reader["kind"]) =>
           readers.filter((it) => it.kind === kind).map(groupSummaryToJson);
@@ -121,7 +121,6 @@ function listCommand(): AnyCommand {
         nowMs: await readClusterTimeMs(options),
         width: outputWidth(),
       };
-      await warnOfWrongAges(options, readers.map(({ lag }) => lag));
       formatGroupTable(readers, view).forEach(printEscaped);
     });
 }
@@ -135,10 +134,12 @@ function describeCommand(): AnyCommand {
     .addOption(kindOption());
   return addClientOptions(command).action(async (name, values, cmd) => {
     const options = readClientOptions(cmd);
-    const group = await withClient(
+    const reported = await withClient(
       options,
       (client) => describeReader(client, name, values),
     );
+    const skewMs = await checkAges(options, [reported.lag]);
+    const group = boundGroupAges(reported, skewMs);
     if (values.topic !== undefined && !("kind" in group)) {
       printNotice("--topic has no effect on a consumer group");
     }
@@ -147,7 +148,6 @@ function describeCommand(): AnyCommand {
       nowMs: await readClusterTimeMs(options),
       width: outputWidth(),
     };
-    await warnOfWrongAges(options, [group.lag]);
     formatGroupDetails(group, view).forEach(printEscaped);
   });
 }

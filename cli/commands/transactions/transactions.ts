@@ -1,6 +1,7 @@
 /** `proglog cluster transactions`: lists and aborts the open transactions of Kafka producers. */
 import { escapeInvisible } from "../../../core/names.ts";
 import { formatDuration } from "../../../core/text/units.ts";
+import { formatBoundedAge } from "../../../core/timing/age.ts";
 import type { OpenTransactionInfo } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import type { AnyCommand } from "../../options/commander.ts";
@@ -9,7 +10,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
-import { warnOfWrongAges } from "../../shared/cluster_time.ts";
+import { checkAges } from "../../shared/cluster_time.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   toViewPermission,
@@ -26,6 +27,7 @@ import { formatNames } from "../../text/names.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatInterval } from "../../text/units.ts";
 import { parsePartition } from "../../../core/text/vocabulary.ts";
+import { boundAge } from "../../shared/skewed_ages.ts";
 
 /** Creates the `proglog cluster transactions` command. */
 export function transactionsCommand(): AnyCommand {
@@ -53,11 +55,11 @@ function listCommand(): AnyCommand {
       ({ transactions }) => Array.fromAsync(transactions.list()),
     );
     await warnIfFiltered(options, [toViewPermission("transaction")]);
-    if (options.json) return printJson({ transactions: open.map(toJson) });
     // The leader reports an age of 0 for a start in its future.
     const ages = open.map(({ ageMs }) => ({ ageMs, ageMinMs: ageMs }));
-    await warnOfWrongAges(options, ages);
-    formatTransactions(open).forEach(printLine);
+    const skewMs = await checkAges(options, ages);
+    if (options.json) return printJson({ transactions: open.map(toJson) });
+    formatTransactions(open, skewMs).forEach(printLine);
   });
 }
 
@@ -93,12 +95,15 @@ function abortCommand(): AnyCommand {
   );
 }
 
-function formatTransactions(open: readonly OpenTransactionInfo[]): string[] {
+function formatTransactions(
+  open: readonly OpenTransactionInfo[],
+  skewMs: number,
+): string[] {
   if (open.length === 0) return ["no open transactions"];
   const rows = open.map((transaction) => [
     transaction.id,
     transaction.owner ?? "-",
-    formatDuration(transaction.ageMs),
+    formatAge(transaction, skewMs),
     formatInterval(transaction.timeoutMs),
     `${transaction.records}`,
     `${transaction.withheldRecords}`,
@@ -121,6 +126,13 @@ function formatTransactions(open: readonly OpenTransactionInfo[]): string[] {
     width: outputWidth(),
     optional: ["GROUPS", "RECORDS", "TIMEOUT", "TOPICS"],
   });
+}
+
+/** Formats the age of a transaction, or its lower bound if the leader's clock is wrong. */
+function formatAge({ ageMs }: OpenTransactionInfo, skewMs: number): string {
+  if (skewMs === 0) return formatDuration(ageMs);
+  const age = boundAge({ ageMs, ageMinMs: ageMs }, skewMs);
+  return formatBoundedAge(age, formatDuration) ?? "unknown";
 }
 
 /** Formats the topics to which a transaction has written. */

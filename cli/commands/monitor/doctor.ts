@@ -17,11 +17,11 @@ import {
   listKafkaNotices,
 } from "../../shared/kafka_notices.ts";
 import { listAccessNotices } from "./access_notices.ts";
-import { listClockNotices } from "./clock_notices.ts";
+import { checkClockSteps, listClockNotices } from "./clock_notices.ts";
 import { explanationToJson, formatExplanation } from "./explain.ts";
 import { explain, type Explanation } from "./explanations.ts";
 import { findPermissionNotice } from "./permission_notice.ts";
-import { readTimeline } from "./timeline.ts";
+import { readTimeline, type Timeline } from "./timeline.ts";
 import { findProblems } from "./cluster_findings.ts";
 import {
   getClusterTimeMs,
@@ -236,6 +236,8 @@ async function checkCluster(
       findings.length > 0 || hasWaitingClients(snapshot.nodes)
         ? "all"
         : "deletions";
+    const timeline = await readTimelineIfPermitted(snapshot, options);
+    const nowMs = getReferenceTimeMs(snapshot.nodes, Date.now());
     return {
       isReachable: true,
       isPartial: permissionNotice !== undefined,
@@ -243,6 +245,7 @@ async function checkCluster(
         ...healthDiagnoses,
         ...nodeDiagnoses,
         ...queueDiagnoses,
+        ...checkClockSteps(snapshot, timeline.events, nowMs),
         ...await checkLateJobs(queues.listed ?? [], scope),
         ...await checkReaders(scope),
         ...scope.limit.listNotices(),
@@ -253,7 +256,7 @@ async function checkCluster(
         ...await checkHiddenSpace(snapshot, options),
         ...notices,
       ],
-      incidents: await listIncidents(snapshot, options, incidentScope),
+      incidents: listIncidents(timeline, incidentScope, nowMs),
       incidentScope,
     };
   } catch (error) {
@@ -275,28 +278,34 @@ function findRemedy(error: ProglogError): string {
       : "Correct the connection options");
 }
 
-/**
- * Returns the most recent incidents, or none if the user may not read the nodes' events.
- * The deletion of a topic matters even in a healthy cluster, because its clients fail.
- */
-async function listIncidents(
+/** Reads the timeline of the cluster. It is empty if the user may not read the nodes' events. */
+async function readTimelineIfPermitted(
   snapshot: ClusterSnapshot,
   options: ClientOptions,
-  scope: IncidentScope,
-): Promise<Explanation[]> {
+): Promise<Timeline> {
   try {
-    const timeline = await readTimeline(snapshot, options);
-    const incidents = scope === "all"
-      ? explain(timeline)
-      : explainDeletionsAndRestores(timeline.events);
-    const nowMs = getReferenceTimeMs(snapshot.nodes, Date.now());
-    return incidents
-      .filter(({ timeMs }) => timeMs >= nowMs - INCIDENT_AGE_MAX_MS)
-      .slice(-INCIDENTS_MAX);
+    return await readTimeline(snapshot, options);
   } catch (error) {
-    if (isProglogError(error, "permission_denied")) return [];
-    throw error;
+    if (!isProglogError(error, "permission_denied")) throw error;
+    return { events: [], startedMs: new Map() };
   }
+}
+
+/**
+ * Returns the most recent incidents. The deletion of a topic matters even in a healthy
+ * cluster, because its clients fail.
+ */
+function listIncidents(
+  timeline: Timeline,
+  scope: IncidentScope,
+  nowMs: number,
+): Explanation[] {
+  const incidents = scope === "all"
+    ? explain(timeline)
+    : explainDeletionsAndRestores(timeline.events);
+  return incidents
+    .filter(({ timeMs }) => timeMs >= nowMs - INCIDENT_AGE_MAX_MS)
+    .slice(-INCIDENTS_MAX);
 }
 
 /** Returns the notices about the Kafka listeners of followers. Those of the leader are findings. */

@@ -23,3 +23,23 @@ Deno.test("doctor history lists a step of the wall clock and its correction", as
     /moved back by 12 min relative to its monotonic clock because the clock was set back .* moved ahead by 12 min relative to its monotonic clock because the clock was set ahead, or the machine was suspended/,
   );
 });
+
+Deno.test("doctor says that a leader's clock was wrong after it has been corrected", async () => {
+  await using cluster = await TestCluster.start();
+  const run = async (...args: string[]): Promise<string> =>
+    (await cluster.run(args)).out.replace(/\s+/g, " ");
+  const waitFor = (text: string): Promise<unknown> =>
+    until(text, async () => (await run("doctor", "history")).includes(text));
+  {
+    using cleanup = new DisposableStack();
+    const { now } = Date;
+    Date.now = () => now() - 12 * MINUTE_MS;
+    cleanup.defer(() => Date.now = now);
+    await waitFor("moved back by 12 min");
+  }
+  await waitFor("moved ahead by 12 min");
+  assert.match(
+    await run("doctor"),
+    /it may have led while its clock was 12 min behind its current setting, until .* ago\. Delayed jobs and retries may have started early or late, and schedules may have skipped/,
+  );
+});

@@ -1,6 +1,6 @@
 /**
  * Manages the client connection of a command. It warns when agents are slow or
- * unreachable, and when a request raises the feature level.
+ * unreachable, when a change is repeated, and when a request raises the feature level.
  */
 import {
   type ConnectOptions,
@@ -23,6 +23,9 @@ import {
 /** How long a command waits before it prints a warning. */
 const WARNING_DELAY_MS = 1_000;
 
+const REPEATED_CHANGE_WARNING =
+  "warning: an earlier attempt of the request got no response, and may have made the change; the result covers only the last attempt";
+
 /**
  * Calls `use` with a new client, and closes the client afterwards. `use` also receives
  * the reporter of the client's connection errors, so that an outage is reported once.
@@ -42,6 +45,7 @@ export async function withClient<T>(
     clusterId,
     trace,
     readsFromAddrs: options.readsFromAddrs,
+    onRepeatedChange: () => printNotice(REPEATED_CHANGE_WARNING),
     ...createLevelRaiseHooks(options),
     ...(!isQuiet &&
       { onUnreachable: delayReports(reportOutage, WARNING_DELAY_MS) }),

@@ -122,6 +122,12 @@ export interface ClientOptions {
    */
   readonly onDial?: () => void;
   /**
+   * Called when a change succeeds after an attempt with an unknown outcome. Its result
+   * then omits what that attempt has changed.
+   * @internal
+   */
+  readonly onRepeatedChange?: () => void;
+  /**
    * Whether reads go to `addrs` first, instead of to the followers.
    * @internal
    */
@@ -150,6 +156,7 @@ const CLIENT_OPTION_CHECKS = {
   ),
   traceparent: optional(callback<() => string | undefined>()),
   onDial: optional(callback<() => void>()),
+  onRepeatedChange: optional(callback<() => void>()),
   readsFromAddrs: optional(flag),
   trace: optional((value) => value as Trace),
 } satisfies Checks<ClientOptions>;
@@ -217,6 +224,7 @@ export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
     readsFromAddrs: options.readsFromAddrs,
     onFeatureLevelRaise: options.onFeatureLevelRaise ?? warnOfLevelRaise,
     confirmFeatureLevelRaise: options.confirmFeatureLevelRaise,
+    onRepeatedChange: options.onRepeatedChange,
     clock,
     scheduler: createScheduler(),
     random: createRandom(),

@@ -123,3 +123,19 @@ export function withUnknownOutcome(
     { details, outcome: "unknown", cause: error },
   );
 }
+
+/**
+ * The names of the repeatable methods whose response says what they have changed. A change
+ * of access is not among them, because the leader recognizes its repetition.
+ */
+const REPORTED_CHANGE_PATTERN =
+  /^(Alter|Configure|Delete|Grow|Pause|PutSchedule|Reset|Resume|Trim)/;
+
+/** Reports whether the response to a request depends on whether it was applied before. */
+export function reportsChange(
+  method: Pick<DescMethodUnary, "name">,
+  request: object,
+): boolean {
+  const isDryRun = "dryRun" in request && request.dryRun === true;
+  return !isDryRun && REPORTED_CHANGE_PATTERN.test(method.name);
+}

@@ -1,6 +1,7 @@
 /** A single-node cluster in this process, for tests of commands. */
 import type { Agent } from "../../../net/agent/agent.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
+import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
 import { agentOptions, startAgent } from "../../support/agent_in_process.ts";
 import { proglog } from "./proglog.ts";
@@ -12,6 +13,8 @@ import { proglog } from "./proglog.ts";
 export class TestCluster {
   readonly directory = Deno.makeTempDirSync({ prefix: "proglog_cli_" });
   client!: ProglogClient;
+  /** The number of audit lines that the agent has logged. */
+  auditLineCount = 0;
   #agent: Agent | undefined;
   #port = 0;
 
@@ -43,13 +46,16 @@ export class TestCluster {
 
   /** Starts the agent on its previous port, with its previous data. */
   async resume(changes: object = {}) {
+    const write = (line: string): void => {
+      if (line.includes(LOG_MESSAGES.adminCall)) this.auditLineCount++;
+    };
     this.#agent = await startAgent({
       ...agentOptions(this.directory, { kind: "insecure" }),
       rpcAddress: { host: "127.0.0.1", port: this.#port },
       fsync: { kind: "never" },
       ...this.#options,
       ...changes,
-    }, createLogger({ level: "error", format: "text", write: () => {} }));
+    }, createLogger({ level: "info", format: "text", write }));
     this.#port = this.#agent.rpcPort;
   }
 

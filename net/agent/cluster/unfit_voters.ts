@@ -27,9 +27,13 @@ export function discountUnfitVoters<Plan extends VoterPlan>(
   const remaining = after.voters.filter(({ id }) => id !== goneId);
   const later = judgeVoters(after, remaining, context);
   const gone = before.voters.find(({ id }) => id === goneId);
+  const condition = earlier.reason === undefined
+    ? "without"
+    : "with or without";
+  const reason = earlier.reason ?? later.reason;
   const remarks = gone === undefined || later.reason === undefined
     ? []
-    : [`writes fail without ${gone.name}: ${later.reason}`];
+    : [`writes fail ${condition} ${gone.name}: ${reason}`];
   return {
     ...plan,
     voters: { before: earlier.set, after: later.set },

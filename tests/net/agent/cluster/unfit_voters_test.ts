@@ -31,6 +31,11 @@ const STOP_CASES: [string, string, Record<string, object>, unknown[]][] = [
     -1,
     "writes fail without c: the disk is full on b",
   ]],
+  ["full disks that already stop writes", "a", { a: FULL, b: FULL, c: FULL }, [
+    -2,
+    -2,
+    "writes fail with or without a: the disk is full on a, b, c",
+  ]],
 ];
 
 for (const [name, id, tagsById, expected] of STOP_CASES) {

@@ -6,7 +6,7 @@
 import { type Cold, isCold } from "../../core/cold_read.ts";
 import { tryCall } from "../../core/errors.ts";
 import type { StartTime } from "../../core/timing/age.ts";
-import { MINUTE_MS } from "../../core/timing/time.ts";
+import { MINUTE_MS, SECOND_MS } from "../../core/timing/time.ts";
 import { readNextRecord, type ServedLog } from "./replica.ts";
 
 /** The part of a log that append times are found with. */
@@ -51,6 +51,29 @@ export function readOrEstimateTime(
   if (timeMs === undefined) return readTime();
   return (log.isInLocalPack(offset) ? tryCall(readTime) : undefined) ??
     { timeMs, timeMaxMs: log.getPackedTimeMaxMs(offset) };
+}
+
+/**
+ * Returns a bound for the append time of a record if a wrong clock has put that time in the
+ * future: the record is at least as old as any later one. It returns `time` if that is
+ * plausible, or if it finds no such record without waiting for the disk.
+ */
+export function boundFutureTime(
+  log: ServedLog,
+  time: StartTime,
+  { offset, nowMs }: { readonly offset: number; readonly nowMs: number },
+): StartTime {
+  if ((time.timeMaxMs ?? time.timeMs) <= nowMs + SECOND_MS) return time;
+  const from = Math.max(offset + 1, log.lowestOffset);
+  let timeMaxMs = Infinity;
+  findFirst({ from, end: log.stableOffset }, (later) => {
+    const found = tryCall(() => findAppendTime(log, later, nowMs));
+    if (found === undefined || isCold(found)) return false;
+    const foundMaxMs = found.timeMaxMs ?? found.timeMs;
+    if (foundMaxMs <= nowMs) timeMaxMs = foundMaxMs;
+    return foundMaxMs <= nowMs;
+  });
+  return timeMaxMs === Infinity ? time : { timeMs: timeMaxMs, timeMaxMs };
 }
 
 /**

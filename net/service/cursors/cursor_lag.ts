@@ -24,7 +24,11 @@ import {
   maxAge,
   measureAge,
 } from "../../../core/timing/age.ts";
-import { estimateOffsetAtTime, findAppendTime } from "../append_times.ts";
+import {
+  boundFutureTime,
+  estimateOffsetAtTime,
+  findAppendTime,
+} from "../append_times.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 
@@ -93,7 +97,8 @@ export function computeLag(input: LagInput): LagStats | Cold {
     bytes: counts.bytes,
   });
   if (isCold(timeToLossMs)) return timeToLossMs;
-  const age = measureAge(time, nowMs);
+  const start = boundFutureTime(log, time, { offset: firstOffset, nowMs });
+  const age = measureAge(start, nowMs);
   const lag = { ...counts, ...age, timeToLossMs };
   // A restore or a copy gives a record a new append time, so the record may be older.
   return firstOffset < getCopiedEnd(replica.logs.settings(state.id))

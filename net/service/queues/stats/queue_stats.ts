@@ -20,7 +20,7 @@ import {
   measureAge,
   type StartTime,
 } from "../../../../core/timing/age.ts";
-import { readOrEstimateTime } from "../../append_times.ts";
+import { boundFutureTime, readOrEstimateTime } from "../../append_times.ts";
 import {
   type GroupReplica,
   readSingleRecord,
@@ -224,7 +224,7 @@ function findFirstDueJob(
 
 /** Returns the statistics of an open job that is not in the store. */
 function describeJob(
-  { state, queue, nowMs }: QueueStatsInput,
+  { state, log, queue, nowMs }: QueueStatsInput,
   offset: number,
   time: DueTime,
 ): OldestJob {
@@ -241,10 +241,24 @@ function describeJob(
   return {
     offset,
     attempts,
-    ...measureAge(time, nowMs),
+    ...measureAge(boundDueTime(log, time, { offset, nowMs }), nowMs),
     ...mayBeDelayed && { mayBeDelayed },
     worker,
   };
+}
+
+/** Like `boundFutureTime`, for the due time of a job, which is never before the end of its delay. */
+function boundDueTime(
+  log: ServedLog,
+  time: DueTime,
+  position: { readonly offset: number; readonly nowMs: number },
+): StartTime {
+  const { notBeforeMs } = time;
+  if (notBeforeMs === undefined || notBeforeMs > position.nowMs) return time;
+  const bound = boundFutureTime(log, time, position);
+  if (bound === time) return time;
+  const timeMs = Math.max(bound.timeMs, notBeforeMs);
+  return { timeMs, timeMaxMs: timeMs };
 }
 
 /**

@@ -49,6 +49,9 @@ export function findHint(error: ProglogError, commandName = ""): string {
   }
   const changesJobs = ["queues retry", "queues discard"].includes(commandName);
   if (changesJobs && isOutcomeUnknown) return CHANGED_JOBS_HINT;
+  if ("possible_change" in error.details) {
+    return "The change may have been made: check before you repeat the command. `proglog status` shows the state of the nodes";
+  }
   if ("transfer_target" in error.details) {
     return "`proglog status` shows the leader and the state of each node";
   }

@@ -136,6 +136,33 @@ export function reportsChange(
   method: Pick<DescMethodUnary, "name">,
   request: object,
 ): boolean {
-  const isDryRun = "dryRun" in request && request.dryRun === true;
-  return !isDryRun && REPORTED_CHANGE_PATTERN.test(method.name);
+  return isChange(method, request) && REPORTED_CHANGE_PATTERN.test(method.name);
+}
+
+/** The names of the other methods with which an operator changes the cluster. */
+const OTHER_CHANGE_PATTERN =
+  /^(Abort|Change|Create|Discard|Drain|Leave|Remove|Rename|Retry|Run|Shift)/;
+
+/** Reports whether a request is an operator's change, and not a dry run. */
+export function isChange(
+  { name }: Pick<DescMethodUnary, "name">,
+  request: object,
+): boolean {
+  if ("dryRun" in request && request.dryRun === true) return false;
+  return REPORTED_CHANGE_PATTERN.test(name) || OTHER_CHANGE_PATTERN.test(name);
+}
+
+/**
+ * Returns a copy of an error whose detail `possible_change` names the method. An unknown
+ * outcome alone does not say that anything may have changed, because a failed read has one too.
+ */
+export function withPossibleChange(
+  error: ProglogError,
+  method: Pick<DescMethodUnary, "name">,
+): ProglogError {
+  return new ProglogError(error.code, error.message, {
+    details: { ...error.details, possible_change: method.name },
+    outcome: "unknown",
+    cause: error,
+  });
 }

@@ -86,8 +86,11 @@ export async function changeTopics(
     } catch (cause) {
       if (!isProglogError(cause) || cause.code === "cancelled") throw cause;
       const name = names[plans.length] ?? names[doneCount];
+      const note = "possible_change" in cause.details
+        ? ", which may have changed"
+        : "";
       const message =
-        `Stopped at ${name}, after changing ${doneCount} of ${names.length} topics: ${cause.message}`;
+        `Stopped at ${name}${note}, after changing ${doneCount} of ${names.length} topics: ${cause.message}`;
       throw new ProglogError(cause.code, message, { details: cause.details });
     }
   });

@@ -1,4 +1,4 @@
-/** Tests the commands whose request is repeated because its response was lost. */
+/** Tests the commands that lose the response to their change. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
@@ -39,35 +39,73 @@ class LossyProxy {
   }
 }
 
-Deno.test("a command warns if an attempt without a response may have made its change", async () => {
-  await using proxy = new LossyProxy();
+/** Starts a cluster behind a proxy, with a queue that has one job. */
+async function startCluster() {
+  await using stack = new AsyncDisposableStack();
+  const proxy = stack.use(new LossyProxy());
   const port = await proxy.listen();
-  await using cluster = await TestCluster.start({
-    advertiseRpcAddress: { host: "127.0.0.1", port },
-  });
+  const cluster = stack.use(
+    await TestCluster.start({
+      advertiseRpcAddress: { host: "127.0.0.1", port },
+    }),
+  );
   proxy.targetPort = Number(cluster.address.split(":")[1]);
-  const run = async (line: string) => {
-    const env = { PROGLOG_ADDR: `127.0.0.1:${port}` };
-    const result = await cluster.run(line.split(" "), env);
-    assert.equal(result.code, 0, result.err);
-    return result;
+  const run = (line: string) =>
+    cluster.run(line.split(" "), { PROGLOG_ADDR: `127.0.0.1:${port}` });
+  const runLosingResponse = (line: string) => {
+    // The agent writes an audit line for a change before it responds.
+    const lineCount = cluster.auditLineCount;
+    proxy.shouldDrop = () => cluster.auditLineCount > lineCount;
+    return run(line);
   };
   await run("queues set mail");
   await run("produce -t mail a");
   await run("queues schedule mail digest x --every 1d");
+  const resources = stack.move();
+  return {
+    run,
+    runLosingResponse,
+    [Symbol.asyncDispose]: () => resources.disposeAsync(),
+  };
+}
 
-  // The agent writes an audit line for a change before it responds.
-  for (
-    const line of [
-      "queues pause mail",
-      "queues schedule mail digest --delete",
-      "topics set mail --retention-age 3d",
-      "topics trim mail --before latest",
-    ]
-  ) {
-    const lineCount = cluster.auditLineCount;
-    proxy.shouldDrop = () => cluster.auditLineCount > lineCount;
-    assert.match((await run(line)).err, WARNING, line);
-    assert.doesNotMatch((await run(line)).err, WARNING, line);
+Deno.test("a command warns if an attempt without a response may have made its change", async () => {
+  await using cluster = await startCluster();
+  const lines = [
+    "queues pause mail",
+    "queues schedule mail digest --delete",
+    "topics set mail --retention-age 3d",
+    "topics trim mail --before latest",
+  ];
+  for (const line of lines) {
+    const { code, err } = await cluster.runLosingResponse(line);
+    assert.equal(code, 0, err);
+    assert.match(err, WARNING, line);
+    assert.doesNotMatch((await cluster.run(line)).err, WARNING, line);
   }
+});
+
+Deno.test("a command that fails without a response says that its change may have been made", async () => {
+  await using cluster = await startCluster();
+  await cluster.run("groups reset billing --topic mail --to earliest");
+  const lines = [
+    "groups reset billing --by 1",
+    "groups delete billing",
+    "queues schedule mail digest --run",
+  ];
+  for (const line of lines) {
+    const { code, err } = await cluster.runLosingResponse(line);
+    assert.equal(code, 1, line);
+    assert.match(err, /The change may have been made: check/, line);
+  }
+});
+
+Deno.test("a change of several topics does not count one without a response as unchanged", async () => {
+  await using cluster = await startCluster();
+  for (const name of ["a", "b"]) await cluster.run(`topics create ${name}`);
+  const { err } = await cluster.runLosingResponse("topics delete a b");
+  assert.match(
+    err,
+    /Stopped at a, which may have changed, after changing 0 of 2 topics/,
+  );
 });

@@ -36,6 +36,23 @@ export async function readClusterTimeMs(
   return Date.now() + skewMs;
 }
 
+/**
+ * Like `readClusterTimeMs`, for a listing with the ages of the last records. Those ages do
+ * not reveal a wrong clock, so it always checks the leader's, and warns of it.
+ */
+export async function readListingTimeMs(
+  clientOptions: ClientOptions,
+): Promise<number> {
+  const timeoutMs = Math.min(clientOptions.timeoutMs, PEER_TIMEOUT_MS);
+  const [skewMs, nodes] = await Promise.all([
+    readClusterSkewMs(clientOptions),
+    tryListNodes({ ...clientOptions, timeoutMs }),
+  ]);
+  const warning = describeLeaderClock(nodes);
+  if (warning !== undefined) printNotice(warning);
+  return Date.now() + skewMs;
+}
+
 /** Like `measureClusterSkewMs`, but prints a warning if the clocks differ. */
 export async function readClusterSkewMs(
   options: ClientOptions,

@@ -72,7 +72,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { isReplaced } from "../../options/former_commands.ts";
 import { toPartition } from "../../shared/partitions.ts";
-import { checkAges, readClusterTimeMs } from "../../shared/cluster_time.ts";
+import { checkAges, readListingTimeMs } from "../../shared/cluster_time.ts";
 import { getLagAge } from "../../shared/cursor_lag.ts";
 import { boundCursorAge } from "../../shared/skewed_ages.ts";
 
@@ -105,7 +105,7 @@ function listCommand(): AnyCommand {
       );
       await warnIfFiltered(options, [toViewPermission("log", prefix)]);
       if (options.json) return printJson({ logs: logs.map(logToJson) });
-      const nowMs = await readClusterTimeMs(options);
+      const nowMs = await readListingTimeMs(options);
       formatLogTable(logs, nowMs, outputWidth()).forEach(printEscaped);
     });
 }

@@ -84,6 +84,7 @@ import {
   getClusterTimeMs,
   getLeaderSkewMs,
 } from "../../shared/wrong_clocks.ts";
+import { describeLeaderClock } from "../../shared/cluster_time.ts";
 import { lacksTopics } from "../../shared/partitions.ts";
 import { boundQueueAge } from "../../shared/skewed_ages.ts";
 
@@ -307,6 +308,10 @@ function formatOverview(view: ClusterView, rows: number): Line[] {
   lines.push(
     ...describeEstimatedLags(snapshot.nodes).map((text) => ({ text })),
   );
+  const ageWarning = describeLeaderClock(snapshot.nodes);
+  if (ageWarning !== undefined) {
+    lines.push({ text: ageWarning, color: "yellow" });
+  }
   if (versions !== undefined) {
     lines.push({ text: `different versions: ${versions}`, color: "yellow" });
   }

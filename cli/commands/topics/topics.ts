@@ -77,7 +77,7 @@ import {
   topicSettingOptions,
   toTopicChanges,
 } from "./topic_settings.ts";
-import { readClusterTimeMs } from "../../shared/cluster_time.ts";
+import { readListingTimeMs } from "../../shared/cluster_time.ts";
 
 const GROWTH_EFFECT =
   "existing records do not move, so new records of a key may go to another partition";
@@ -117,7 +117,7 @@ function listCommand(): AnyCommand {
     await warnIfFiltered(options, [toViewPermission("log", prefix)]);
     if (options.json) return printJson({ topics: topics.map(topicToJson) });
     const view = {
-      nowMs: await readClusterTimeMs(options),
+      nowMs: await readListingTimeMs(options),
       width: outputWidth(),
       logs,
     };
@@ -213,7 +213,7 @@ function describeCommand(): AnyCommand {
         });
       }
       const view = {
-        nowMs: await readClusterTimeMs(options),
+        nowMs: await readListingTimeMs(options),
         width: outputWidth(),
         logs: logInfos,
       };

@@ -56,6 +56,13 @@ Deno.test("listings do not count the error of the leader's clock as age", () =>
       const rows = out.split("\n").filter((row) => /mail|^lag/.test(row));
       assert.doesNotMatch(rows.join("\n"), /\b3 d(?! ahead)/, line);
     }
+    for (const line of ["topics list", "topics describe mail", "logs list"]) {
+      assert.match((await run(line)).err, /ages may be wrong, because a leads/);
+    }
+    assert.match(
+      (await run("status")).out,
+      /ages may be wrong, because a leads/,
+    );
     const { out, err } = await run("queues --json");
     assert.ok(JSON.parse(out).queues[0].oldest.age_min_ms < HOUR_MS);
     assert.match(err, /a leads and its clock is 3 d ahead/);

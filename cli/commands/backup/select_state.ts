@@ -228,11 +228,14 @@ async function settleDeleted(
   const { ranges } = state.sections.transactions.get(openId)!;
   const count = logIds.flatMap((id) => ranges.get(id) ?? [])
     .reduce((sum, { from, end }) => sum + end - from, 0);
+  const writes = count === 0
+    ? "pending offsets of a group"
+    : formatRecordCount(count);
   throw new ProglogError(
     "conflict",
-    `Cannot restore yet: transaction ${quoteName(openId)} has ${
-      formatRecordCount(count)
-    } in the deleted topic, and can still commit. Repeat the command when it has ended, or give those records up with \`${
+    `Cannot restore yet: transaction ${
+      quoteName(openId)
+    } has ${writes} in the deleted topic, and can still commit. Repeat the command when it has ended, or give up its writes to all topics with \`${
       formatCommand("cluster transactions abort", [openId])
     }\``,
   );

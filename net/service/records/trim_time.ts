@@ -1,5 +1,6 @@
 /** Validates the time in a request that trims a log or a topic. */
 import { ProglogError } from "../../../core/errors.ts";
+import { formatIsoTime } from "../../../core/text/iso_time.ts";
 import { formatDuration } from "../../../core/text/units.ts";
 import type { RaftGroup } from "../raft_group.ts";
 
@@ -15,7 +16,9 @@ export function checkTrimTime(
   if (aheadMs <= CLOCK_SKEW_MAX_MS) return;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot trim before ${beforeTimeMs} ms since 1970: that time is in the future, ${
+    `Cannot trim before ${
+      formatIsoTime(beforeTimeMs)
+    }: that time is in the future, ${
       formatDuration(aheadMs)
     } ahead of the leader's clock. If it has passed, \`proglog status\` names the wrong clock`,
   );

@@ -457,12 +457,17 @@ class ServerDiscovery {
   readonly #connections: Connections;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
+  /** The configured address if there is only one, and the caller thus means that server. */
+  readonly #soleAddress: string | undefined;
 
   constructor(options: {
+    readonly addresses: readonly string[];
     readonly connections: Connections;
     readonly clock: Clock;
     readonly scheduler: Scheduler;
   }) {
+    const { addresses } = options;
+    this.#soleAddress = addresses.length === 1 ? addresses[0] : undefined;
     this.#connections = options.connections;
     this.#clock = options.clock;
     this.#scheduler = options.scheduler;
@@ -473,7 +478,7 @@ class ServerDiscovery {
    * leader, or otherwise any list. Throws if no server responds.
    */
   async fetch(addresses: readonly string[]): Promise<ServerList> {
-    let leaderlessList: ServerList | undefined;
+    const leaderlessLists: ServerList[] = [];
     let failure: unknown;
     const failedAddresses = new Set<string>();
     const listWithLeader = await tryWithHedging(
@@ -486,7 +491,7 @@ class ServerDiscovery {
             this.#connections.stopAvoiding(address);
           }
           if (hasLeader(list)) return list;
-          leaderlessList ??= list;
+          leaderlessLists.push(list);
         } catch (error) {
           failure = chooseError(failure, toDiscoveryError(address, error));
           failedAddresses.add(address);
@@ -495,7 +500,7 @@ class ServerDiscovery {
         return undefined;
       },
     );
-    const list = listWithLeader ?? leaderlessList;
+    const list = listWithLeader ?? this.#chooseLeaderless(leaderlessLists);
     const connections = this.#connections;
     // Short timeouts skip a dead server quickly. If all servers time out, they
     // may just be slow.
@@ -505,6 +510,20 @@ class ServerDiscovery {
         : 1;
     if (list === undefined) throw failure ?? closedError();
     return list;
+  }
+
+  /**
+   * Returns the first list of a member, or otherwise any list. If there is a member, calls
+   * avoid the servers that have not joined, because those can serve nothing.
+   */
+  #chooseLeaderless(lists: readonly ServerList[]): ServerList | undefined {
+    const memberList = lists.find(({ servers }) => servers.length > 0);
+    if (memberList === undefined) return lists[0];
+    for (const { from, servers } of lists) {
+      if (servers.length > 0 || from === this.#soleAddress) continue;
+      this.#connections.avoid(from);
+    }
+    return memberList;
   }
 
   /**

@@ -765,3 +765,24 @@ Deno.test("a client avoids a fenced server if it has another seed", async () => 
     assert.deepEqual(countCalls(cluster, "Produce"), ["a 1", "b 0", "c 0"]);
   }, { seeds: ["b", "a"] });
 });
+
+for (const readsFromAddrs of [false, true]) {
+  Deno.test(`a client without a leader leaves a seed that has not joined, with readsFromAddrs ${readsFromAddrs}`, async () => {
+    const options = { seeds: ["b", "c"], readsFromAddrs };
+    await withCluster(async (cluster, client) => {
+      await fill(cluster);
+      cluster.leader = undefined;
+      cluster.node("a").kill();
+      cluster.node("b").fenced = new ProglogError("unavailable", "Not joined", {
+        details: { kind: "access_unconfirmed" },
+      });
+      const servers = await client.servers();
+      assert.equal(servers.length, 3);
+      const range = { start: "earliest", consistency: "local" } as const;
+      assert.deepEqual(
+        await consume(client, range),
+        TEN_VALUES,
+      );
+    }, options);
+  });
+}

@@ -52,7 +52,7 @@ export function consoleCommand(): AnyCommand {
         host,
         port,
         isReadOnly,
-        explain: () => explainAsJson(options),
+        explain: (clusterId) => explainAsJson({ ...options, clusterId }),
       });
       printLine(`Open ${server.url}`);
       await new Promise<void>((resolve) => {

@@ -60,9 +60,12 @@ export interface ConsoleOptions {
   readonly host: string;
   readonly port: number;
   readonly isReadOnly: boolean;
-  /** Returns the report of `proglog doctor history` as JSON. */
-  readonly explain: () => Promise<string>;
+  /** Returns the report of `proglog doctor history`. */
+  readonly explain: ReportBuilder;
 }
+
+/** A function that returns a report as JSON. It must query only the cluster with this ID. */
+type ReportBuilder = (clusterId: string | undefined) => Promise<string>;
 
 /**
  * Starts the console server.
@@ -126,7 +129,7 @@ export async function startConsole(
   const authenticator = new Authenticator({ host, port, isReadOnly });
   const pages = new Map([
     ["/", createPageRoute(loadCompressedPage(isReadOnly))],
-    ["/explain", createExplainRoute(options.explain)],
+    ["/explain", createReportRoute(options.explain, clients)],
   ]);
   route = (head) =>
     routeRequest(head, { authenticator, pages }) ?? routeCall(head);
@@ -170,14 +173,18 @@ function routeRequest(
   return head.method === "GET" ? pages.get(head.path) : undefined;
 }
 
-function createExplainRoute(explain: () => Promise<string>): HttpRoute {
+function createReportRoute(
+  build: ReportBuilder,
+  clients: ClientPool,
+): HttpRoute {
   return {
     bodyBytesMax: 0,
     handle: async (_, response) => {
-      const { status, type, text } = await explain().then(
-        (text) => ({ status: 200, type: "application/json", text }),
-        (error) => ({ status: 503, type: "text/plain", text: error.message }),
-      );
+      const { status, type, text } = await clients.getClusterId().then(build)
+        .then(
+          (text) => ({ status: 200, type: "application/json", text }),
+          (error) => ({ status: 503, type: "text/plain", text: error.message }),
+        );
       sendResponse(response, {
         status,
         headers: [["content-type", type], ["cache-control", "no-store"]],
@@ -227,7 +234,10 @@ function createPageRoute(body: Uint8Array): HttpRoute {
   };
 }
 
-/** A client for the whole cluster, and cached clients for individual nodes. */
+/**
+ * A client for the whole cluster, and cached clients for individual nodes. All of them are
+ * bound to one cluster, because a restore puts another cluster at the same addresses.
+ */
 class ClientPool {
   readonly client: ProglogClient;
   readonly #connectOptions: ClientOptions;
@@ -236,6 +246,12 @@ class ClientPool {
   constructor(connect: ClientOptions) {
     this.#connectOptions = connect;
     this.client = createClient(connect);
+  }
+
+  /** Returns the ID of the cluster, or undefined while its nodes have not formed one. */
+  async getClusterId(): Promise<string | undefined> {
+    if (this.client.clusterId === undefined) await this.client.servers();
+    return this.client.clusterId;
   }
 
   async getNodeClient(address: string): Promise<ProglogClient> {
@@ -251,6 +267,7 @@ class ClientPool {
     const client = createClient({
       ...this.#connectOptions,
       addrs: [address],
+      clusterId: this.client.clusterId,
       timeoutMs: NODE_TIMEOUT_MS,
     });
     this.#clientsByAddress.set(address, client);

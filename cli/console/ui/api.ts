@@ -5,13 +5,21 @@
 import type { Batch } from "./messages.ts";
 import { FEATURE_LEVEL_MAX } from "../../../core/call_headers.ts";
 
+/** The `google.rpc.ErrorInfo` of a failed call. */
+interface ErrorInfo {
+  readonly reason?: string;
+  readonly metadata?: Readonly<Record<string, string>>;
+}
+
 /** A failed call, with the error code and message from the cluster. */
 export class CallError extends Error {
   readonly code: string;
+  readonly info: ErrorInfo;
 
-  constructor(code: string, message: string) {
+  constructor(code: string, message: string, info: ErrorInfo = {}) {
     super(message);
     this.code = code;
+    this.info = info;
   }
 }
 
@@ -117,9 +125,15 @@ export const OLDER_AGENT_MESSAGE =
 async function readError(response: Response): Promise<CallError> {
   const text = await response.text();
   try {
-    const { code, message } = JSON.parse(text);
+    const { code, message, details = [] } = JSON.parse(text);
+    const info = (details as { type: string; debug?: ErrorInfo }[])
+      .find(({ type }) => type === "google.rpc.ErrorInfo")?.debug;
     const isUnknownCall = UNKNOWN_CALL_PATTERN.test(message);
-    return new CallError(code, isUnknownCall ? OLDER_AGENT_MESSAGE : message);
+    return new CallError(
+      code,
+      isUnknownCall ? OLDER_AGENT_MESSAGE : message,
+      info,
+    );
   } catch (_) {
     return new CallError("unknown", text.trim() || response.statusText);
   }

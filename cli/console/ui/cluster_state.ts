@@ -44,8 +44,18 @@ export interface Node {
   readonly isUnreachable: boolean;
 }
 
+/** The IDs of the console's cluster, and of another one that responds in its place. */
+export interface ClusterChange {
+  readonly oldId: string;
+  readonly newId: string;
+}
+
 /** The latest known state of the cluster. */
 export interface Cluster {
+  /** The ID of the first cluster that has responded, or an empty string. */
+  readonly id: string;
+  /** Set from the response of another cluster until the first one responds again. */
+  readonly change: ClusterChange | undefined;
   readonly nodes: readonly Node[];
   readonly leader: NodeStatus | undefined;
   readonly logs: readonly LogStatus[];
@@ -59,6 +69,8 @@ export interface Cluster {
 
 /** The state before the first poll. */
 export const EMPTY_CLUSTER: Cluster = {
+  id: "",
+  change: undefined,
   nodes: [],
   leader: undefined,
   logs: [],
@@ -101,9 +113,15 @@ export function useCluster(): Cluster {
 /** Polls all nodes once. If that fails, it returns the previous state with the failure. */
 export async function fetchCluster(previous: Cluster): Promise<Cluster> {
   try {
-    const { servers } = await call<{ servers: Server[] }>(
-      GET_SERVERS,
-    );
+    const { servers, clusterId } = await call<
+      { servers: Server[]; clusterId: string }
+    >(GET_SERVERS);
+    const id = previous.id || clusterId;
+    // A console that was restarted on the same port may serve another cluster.
+    if (clusterId !== "" && clusterId !== id) {
+      const change = { oldId: id, newId: clusterId };
+      return { ...previous, leader: undefined, change };
+    }
     const statuses = await Promise.all(servers.map(fetchStatus));
     const responding = statuses.filter((status) => status !== undefined);
     const leader = responding.find(isLeader);
@@ -120,6 +138,8 @@ export async function fetchCluster(previous: Cluster): Promise<Cluster> {
     const history = await extendHistory(previous, snapshot, reachable);
     const logs = (leader ?? responding[0])?.logs ?? [];
     return {
+      id,
+      change: undefined,
       nodes,
       leader,
       logs,
@@ -132,10 +152,18 @@ export async function fetchCluster(previous: Cluster): Promise<Cluster> {
     return {
       ...previous,
       leader: undefined,
+      change: toClusterChange(error) ?? previous.change,
       failure: errorMessage(error),
       isDenied: isDenied(error),
     };
   }
+}
+
+/** Returns the change that an error reports, if a node of another cluster has rejected the call. */
+function toClusterChange(error: unknown): ClusterChange | undefined {
+  if (!(error instanceof CallError)) return undefined;
+  const { reason, metadata: { named = "", ours = "" } = {} } = error.info;
+  return reason === "WRONG_CLUSTER" ? { oldId: named, newId: ours } : undefined;
 }
 
 async function extendHistory(

@@ -33,6 +33,8 @@ interface NodeState {
 interface ClusterState {
   readonly nodes: readonly NodeState[];
   readonly leader: unknown;
+  /** Set if another cluster responds in the place of this one. */
+  readonly change?: unknown;
   readonly logs: readonly Pick<
     LogStatus,
     "appendBlocked" | "atRisk" | "raft"
@@ -50,9 +52,13 @@ interface ClusterState {
  * class.
  */
 export function summarizeHealth(
-  { nodes, leader, logs, failure, isDenied, stuckQueues = [] }: ClusterState,
+  cluster: ClusterState,
   nowMs: number,
 ): { kind: "" | "good" | "warn" | "bad"; text: string } {
+  const { nodes, leader, logs, failure, isDenied, stuckQueues = [] } = cluster;
+  if (cluster.change !== undefined) {
+    return { kind: "bad", text: "The cluster has changed" };
+  }
   if (isDenied) return { kind: "", text: "No permission to see the health" };
   if (failure !== "") return { kind: "bad", text: failure };
   if (nodes.length === 0) {

@@ -5,7 +5,11 @@
 import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { AccessView } from "./access_view.ts";
-import { type Cluster, useCluster } from "./cluster_state.ts";
+import {
+  type Cluster,
+  type ClusterChange,
+  useCluster,
+} from "./cluster_state.ts";
 import { CursorView } from "./cursor_view.ts";
 import { GroupView } from "./group_view.ts";
 import { GroupsView } from "./groups_view.ts";
@@ -21,7 +25,7 @@ import { QueueView } from "./queue_view.ts";
 import { QueuesView } from "./queues_view.ts";
 import { TopicView } from "./topic_view.ts";
 import { TopicsView } from "./topics_view.ts";
-import { html, isReadOnly } from "./view.ts";
+import { html, isReadOnly, renderInlineCode } from "./view.ts";
 
 const VIEWS = [
   ["#overview", "Overview"],
@@ -76,12 +80,21 @@ function App() {
         onClick=${() => setHelpOpen(true)}>?</button>
     </header>
     <main>
-      ${renderClockNotices(cluster)}
-      ${renderView(route, cluster, stuckQueues)}
+      ${cluster.change !== undefined ? renderClusterChange(cluster.change) : [
+        renderClockNotices(cluster),
+        renderView(route, cluster, stuckQueues),
+      ]}
     </main>
     ${isHelpOpen &&
       html`<${ShortcutsDialog} onClose=${() => setHelpOpen(false)} />`}
   `;
+}
+
+/** Renders the notice that replaces every view while another cluster responds. */
+function renderClusterChange({ oldId, newId }: ClusterChange) {
+  const text =
+    `This console is bound to cluster ${oldId}, but cluster ${newId} responds in its place, as after a restore. To see that cluster, restart \`proglog console\` and open its new link.`;
+  return html`<p class="notice bad" role="alert">${renderInlineCode(text)}</p>`;
 }
 
 function renderView(

@@ -9,7 +9,10 @@ import {
 const SERVERS = ["a", "b"].map((id) => ({ id, rpcAddr: id }));
 
 /** Polls a console whose node `b` is down, and that responds for `a` with `getStatus`. */
-async function poll(getStatus: (signal: AbortSignal) => Promise<object>) {
+async function poll(
+  getStatus: (signal: AbortSignal) => Promise<object>,
+  { previous = EMPTY_CLUSTER, servers = SERVERS, clusterId = "old" } = {},
+) {
   using cleanup = new DisposableStack();
   const { fetch } = globalThis;
   cleanup.defer(() => globalThis.fetch = fetch);
@@ -17,7 +20,7 @@ async function poll(getStatus: (signal: AbortSignal) => Promise<object>) {
   globalThis.fetch = async (path, { headers, signal }) => {
     const [method, node] = [path.split("/").at(-1), headers["proglog-node"]];
     calls.push(`${method} ${node}`);
-    if (method === "GetServers") return Response.json({ servers: SERVERS });
+    if (method === "GetServers") return Response.json({ servers, clusterId });
     if (node === "b") {
       return Response.json({ code: "unavailable" }, { status: 503 });
     }
@@ -25,7 +28,7 @@ async function poll(getStatus: (signal: AbortSignal) => Promise<object>) {
       method === "GetRates" ? { samples: [] } : await getStatus(signal),
     );
   };
-  return { ...await fetchCluster(EMPTY_CLUSTER), calls };
+  return { ...await fetchCluster(previous), calls };
 }
 
 Deno.test("fetchCluster() does not take a wait in the browser for an unreachable node", async () => {
@@ -44,4 +47,14 @@ Deno.test("fetchCluster() does not blame the nodes if the console does not respo
   );
   assert.notEqual(failure, "");
   assert.deepEqual(nodes, []);
+});
+
+Deno.test("fetchCluster() takes nothing from another cluster, even if the console serves it", async () => {
+  const getStatus = () => Promise.resolve({ nodeName: "a", logs: [] });
+  const previous = await poll(getStatus);
+  const changed = await poll(getStatus, { previous, clusterId: "new" });
+  assert.deepEqual(changed.change, { oldId: "old", newId: "new" });
+  assert.deepEqual(changed.calls, ["GetServers undefined"]);
+  const returned = await poll(getStatus, { previous: changed });
+  assert.equal(returned.change, undefined);
 });

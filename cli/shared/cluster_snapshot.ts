@@ -36,6 +36,7 @@ const UNANSWERED_CODES: readonly ErrorCode[] = [
   "not_leader",
   "overloaded",
   "unavailable",
+  "wrong_cluster",
 ];
 
 /** The reason why this client rejects the certificate of a node. */
@@ -376,13 +377,15 @@ export interface LeaderResult<T> {
  */
 export async function queryLeader<T>(
   options: ClientOptions,
-  { leader }: Pick<ClusterSnapshot, "leader">,
+  { leader, clusterId }: Pick<ClusterSnapshot, "leader" | "clusterId">,
   query: (client: ProglogClient) => Promise<T>,
 ): Promise<LeaderResult<T>> {
   if (leader === undefined) return {};
   const timeoutMs = Math.min(options.timeoutMs, LEADER_TIMEOUT_MS);
+  // After a restore, the addresses may lead to two clusters.
+  const bound = { ...options, timeoutMs, clusterId: clusterId || undefined };
   try {
-    return { value: await withClient({ ...options, timeoutMs }, query) };
+    return { value: await withClient(bound, query) };
   } catch (error) {
     if (!isProglogError(error) || !UNANSWERED_CODES.includes(error.code)) {
       throw error;

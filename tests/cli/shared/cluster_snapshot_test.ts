@@ -1,5 +1,9 @@
 /** Tests the commands that take a snapshot of a cluster that has lost its majority. */
 import assert from "node:assert/strict";
+import {
+  queryLeader,
+  takeClusterSnapshot,
+} from "../../../cli/shared/cluster_snapshot.ts";
 import { parseEndpoint } from "../../../core/address.ts";
 import { until } from "../../e2e/support/process.ts";
 import { TestCluster } from "../support/cluster.ts";
@@ -71,4 +75,20 @@ Deno.test("status and doctor name another cluster that responds at the address o
     assert.match(text, new RegExp(`c: .* of another cluster, ${clusterId}`));
     assert.doesNotMatch(text, /Start it again|port of c is unreachable/);
   }
+});
+
+Deno.test("queryLeader() does not query another cluster than that of the snapshot", async () => {
+  await using cluster = await TestCluster.start();
+  const options = { addrs: [cluster.address], timeoutMs: 2_000, isQuiet: true };
+  await cluster.create("orders");
+  const snapshot = await takeClusterSnapshot(options);
+  await cluster.replace();
+  await cluster.create("orders");
+  const { value, failure } = await queryLeader(
+    options,
+    snapshot,
+    (client) => client.logs.describe("orders"),
+  );
+  assert.equal(value, undefined);
+  assert.match(failure, new RegExp(`cluster ${snapshot.clusterId}`));
 });

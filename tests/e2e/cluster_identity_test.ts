@@ -1,10 +1,11 @@
 /**
  * Tests node identity: a bootstrap node that loses its disk, a data directory
- * without its log, and copied data directories. See
+ * without its log, copied data directories, and old ones after a restore. See
  * docs/reference/disaster_recovery.md#duplicate-identity.
  */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
+import { restoreInPlace, startWithOldData } from "./support/cluster_restore.ts";
 import { until, Workspace } from "./support/process.ts";
 
 Deno.test("a node that loses its disk or its log never forms a second cluster", async () => {
@@ -95,6 +96,31 @@ Deno.test("copies of one data directory reject writes until only one of them is 
       const produced = await workspace.run(["produce", "b", ...address]);
       return produced.stdout === "1\n";
     });
+  });
+});
+
+Deno.test("a majority with its data from before a restore revives the old cluster, and status reports it", async () => {
+  await Workspace.use(async (workspace) => {
+    const cluster = await Cluster.start(workspace);
+    const [restored, ...others] = cluster.names;
+    const run = (name: string, ...args: string[]) =>
+      workspace.run([...args, ...cluster.agent(name).address]);
+    await restoreInPlace(cluster);
+    await startWithOldData(cluster, others);
+    const leader = await cluster.leader(others);
+    assert.equal((await run(leader, "produce", "a")).code, 0);
+
+    const reports = [];
+    for (const name of [restored, leader]) {
+      const { stdout } = await run(name, "status", "--check");
+      assert.match(stdout, /has the data of another cluster/);
+      reports.push(stdout);
+    }
+    assert.match(reports[0], /^down: /);
+    assert.doesNotMatch(reports[0], /Start the unreachable|repair recover/);
+    for (const name of cluster.names) {
+      assert.doesNotMatch(cluster.agent(name).log, /has stopped serving/);
+    }
   });
 });
 

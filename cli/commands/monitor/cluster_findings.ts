@@ -188,6 +188,9 @@ function getQuorumRemedy(snapshot: ClusterSnapshot): string {
   if (areAllRejected) {
     return "All nodes are running. Replace the certificates listed below";
   }
+  if (silent.some(({ otherClusterId }) => otherClusterId !== undefined)) {
+    return "First decide which cluster to keep, as described below. The other one may be accepting writes";
+  }
   const recovery =
     "If a majority is lost for good, see `proglog repair recover --help`";
   const { unreachable, empty } = findMissingVoters(snapshot);

@@ -23,6 +23,7 @@ import {
 import { majority } from "../../core/raft/quorum.ts";
 import { pause } from "../terminal/lines.ts";
 import { withClient } from "./connection.ts";
+import { findCurrentLeader } from "./current_leader.ts";
 import type { ClientOptions } from "../options/options.ts";
 
 /** How long to wait for a node before treating it as unreachable. */
@@ -156,9 +157,7 @@ export async function takeClusterSnapshot(
     statuses: contacts.map(({ status }) => status),
     contacted,
   });
-  const leaderStatus = statuses.find((status) =>
-    status?.logs[0]?.raft?.isLeader
-  );
+  const leaderStatus = findCurrentLeader(statuses);
   const { logs } = leaderStatus ??
     statuses.find((status) => status?.nodeId === contacted.nodeId) ?? contacted;
   const replicas = logs[0]?.raft?.replicas ?? [];

@@ -3,6 +3,7 @@
  * samples for the charts.
  */
 import { useEffect, useState } from "preact/hooks";
+import { findCurrentLeader } from "../../shared/current_leader.ts";
 import { call, CallError, GET_SERVERS, isDenied } from "./api.ts";
 import { getNowMs, updateSkew } from "./clock.ts";
 import type {
@@ -14,7 +15,6 @@ import type {
 } from "./messages.ts";
 import {
   computeSample,
-  isLeader,
   mergeSamples,
   type Sample,
   type StatusSnapshot,
@@ -124,14 +124,8 @@ export async function fetchCluster(previous: Cluster): Promise<Cluster> {
     }
     const statuses = await Promise.all(servers.map(fetchStatus));
     const responding = statuses.filter((status) => status !== undefined);
-    const leader = responding.find(isLeader);
-    const replicas = leader?.logs[0]?.raft?.replicas ?? [];
-    const nodes = servers.map((server, index) => {
-      const status = statuses[index];
-      const replica = replicas.find(({ name }) => name === server.id);
-      const isUnreachable = status === undefined && !hasLeaderContact(replica);
-      return { server, status, replica, isUnreachable };
-    }).sort((a, b) => a.server.id < b.server.id ? -1 : 1);
+    const leader = findCurrentLeader(responding);
+    const nodes = listNodes(servers, responding);
     updateSkew(nodes);
     const snapshot = { atMs: getNowMs(), nodes: responding };
     const reachable = servers.filter((_, index) => statuses[index]);
@@ -157,6 +151,28 @@ export async function fetchCluster(previous: Cluster): Promise<Cluster> {
       isDenied: isDenied(error),
     };
   }
+}
+
+/**
+ * Returns the nodes in name order. The list of servers comes from any one node, which may
+ * know a former leader, and it omits a member whose address another node has taken.
+ */
+function listNodes(
+  servers: readonly Server[],
+  statuses: readonly NodeStatus[],
+): Node[] {
+  const leader = findCurrentLeader(statuses);
+  const members = (leader ?? statuses[0])?.logs[0]?.raft?.replicas ?? [];
+  const omitted = members
+    .filter(({ name }) => !servers.some(({ id }) => id === name))
+    .map(({ name, address }) => ({ id: name, rpcAddr: address }));
+  return [...servers, ...omitted].map(({ id, rpcAddr }) => {
+    const status = statuses.find(({ nodeName }) => nodeName === id);
+    const replica = leader && members.find(({ name }) => name === id);
+    const isUnreachable = status === undefined && !hasLeaderContact(replica);
+    const server = { id, rpcAddr, isLeader: id === leader?.nodeName };
+    return { server, status, replica, isUnreachable };
+  }).sort((a, b) => a.server.id < b.server.id ? -1 : 1);
 }
 
 /** Returns the change that an error reports, if a node of another cluster has rejected the call. */

@@ -58,3 +58,27 @@ Deno.test("fetchCluster() takes nothing from another cluster, even if the consol
   const returned = await poll(getStatus, { previous: changed });
   assert.equal(returned.change, undefined);
 });
+
+/** Returns the status of node `a` in a cluster whose members have these names. */
+function createStatus(names: readonly string[], isLeader: boolean) {
+  const replicas = names.map((name) => ({ name, address: name }));
+  return { nodeName: "a", logs: [{ raft: { isLeader, replicas } }] };
+}
+
+Deno.test("fetchCluster() lists a member that is not advertised because another node has its address", async () => {
+  for (const isLeader of [true, false]) {
+    const status = createStatus(["a", "b", "c"], isLeader);
+    const { nodes } = await poll(() => Promise.resolve(status));
+    assert.deepEqual(
+      nodes.map(({ server, isUnreachable }) => [server.id, isUnreachable]),
+      [["a", false], ["b", true], ["c", true]],
+    );
+  }
+});
+
+Deno.test("fetchCluster() takes the leader from the statuses, not from an outdated list of servers", async () => {
+  const servers = SERVERS.map((it) => ({ ...it, isLeader: it.id === "b" }));
+  const status = createStatus(["a", "b"], true);
+  const { nodes } = await poll(() => Promise.resolve(status), { servers });
+  assert.deepEqual(nodes.map(({ server }) => server.isLeader), [true, false]);
+});

@@ -2,9 +2,12 @@
 import type { AnyCommand } from "../options/commander.ts";
 import { startConsole } from "./console.ts";
 import { onSignal } from "../../net/os/process.ts";
+import { findProblems } from "../commands/monitor/cluster_findings.ts";
+import { takeClusterSnapshot } from "../shared/cluster_snapshot.ts";
 import { explainAsJson } from "../commands/monitor/explain.ts";
 import {
   addClientOptions,
+  type ClientOptions,
   defineCommand,
   readClientOptions,
   valueOption,
@@ -53,6 +56,7 @@ export function consoleCommand(): AnyCommand {
         port,
         isReadOnly,
         explain: (clusterId) => explainAsJson({ ...options, clusterId }),
+        check: (clusterId) => checkAsJson({ ...options, clusterId }),
       });
       printLine(`Open ${server.url}`);
       await new Promise<void>((resolve) => {
@@ -60,4 +64,10 @@ export function consoleCommand(): AnyCommand {
       });
       await server.close();
     });
+}
+
+/** Returns the problems of the nodes that `proglog status` reports, as JSON. */
+async function checkAsJson(options: ClientOptions): Promise<string> {
+  const snapshot = await takeClusterSnapshot({ ...options, isQuiet: true });
+  return JSON.stringify(findProblems(snapshot, Date.now()));
 }

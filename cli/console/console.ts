@@ -62,6 +62,8 @@ export interface ConsoleOptions {
   readonly isReadOnly: boolean;
   /** Returns the report of `proglog doctor history`. */
   readonly explain: ReportBuilder;
+  /** Returns the problems of the nodes that `proglog status` reports. */
+  readonly check: ReportBuilder;
 }
 
 /** A function that returns a report as JSON. It must query only the cluster with this ID. */
@@ -130,6 +132,7 @@ export async function startConsole(
   const pages = new Map([
     ["/", createPageRoute(loadCompressedPage(isReadOnly))],
     ["/explain", createReportRoute(options.explain, clients)],
+    ["/findings", createReportRoute(options.check, clients)],
   ]);
   route = (head) =>
     routeRequest(head, { authenticator, pages }) ?? routeCall(head);

@@ -250,9 +250,8 @@ async function checkFindings({ page }: ConsoleSession): Promise<void> {
     { severity: "care", node, ...clock }
   ));
   await page.route(
-    "**/explain",
-    (route) =>
-      route.fulfill({ json: { explanations: [], events: [], findings } }),
+    "**/findings",
+    (route) => route.fulfill({ json: findings }),
   );
   const idle = { workers: 1, running: 0, oldestMs: "3600000" };
   const queues = await page.evaluate(async () => {

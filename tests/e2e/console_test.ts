@@ -721,6 +721,7 @@ async function checkAccessControl(
   };
   assert.equal(await status({}), 403);
   assert.equal(await status({}, `${origin}/explain`), 403);
+  assert.equal(await status({}, `${origin}/findings`), 403);
   assert.equal(
     await status({}, url),
     403,

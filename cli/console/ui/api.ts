@@ -222,9 +222,11 @@ export function isDenied(error: unknown): boolean {
   return error instanceof CallError && error.code === "permission_denied";
 }
 
-/** Fetches the report of `proglog doctor history` from the console server. */
-export async function fetchReport<Result>(): Promise<Result> {
-  const response = await fetch("/explain");
+/** Fetches a report that the console server builds. */
+export async function fetchReport<Result>(
+  path: "/explain" | "/findings",
+): Promise<Result> {
+  const response = await fetch(path);
   if (response.ok) return await response.json();
   throw await readError(response);
 }

@@ -10,6 +10,8 @@ import {
   findWrongClocks,
   getClusterTimeMs,
 } from "../../shared/wrong_clocks.ts";
+import type { Finding } from "./findings.ts";
+import type { PollState } from "./polling.ts";
 import type { LogStatus, NodeStatus } from "./messages.ts";
 import { formatTolerance, pluralize } from "./format.ts";
 import {
@@ -43,18 +45,26 @@ interface ClusterState {
   readonly failure: string;
   /** Whether the user may not read the status of nodes. */
   readonly isDenied: boolean;
+  /** The problems that `proglog status` reports. */
+  readonly findings: PollState<readonly Finding[]>;
   /** A description of each queue that assigns no job. */
   readonly stuckQueues?: readonly string[];
 }
 
+/** A statement about the cluster's health, and its CSS class. */
+interface Health {
+  readonly kind: "" | "good" | "warn" | "bad";
+  readonly text: string;
+}
+
 /**
- * Returns the most important statement about the cluster's health, and its CSS
- * class.
+ * Returns the most important statement about the cluster's health. It is "good" only if
+ * `proglog status` finds no problem either.
  */
 export function summarizeHealth(
   cluster: ClusterState,
   nowMs: number,
-): { kind: "" | "good" | "warn" | "bad"; text: string } {
+): Health {
   const { nodes, leader, logs, failure, isDenied, stuckQueues = [] } = cluster;
   if (cluster.change !== undefined) {
     return { kind: "bad", text: "The cluster has changed" };
@@ -117,6 +127,8 @@ export function summarizeHealth(
   }
   const problems = summarizeProblems(nodes, stuckQueues, nowMs);
   if (problems !== undefined) return { kind: "warn", text: problems };
+  const verdict = summarizeFindings(cluster.findings);
+  if (verdict !== undefined) return verdict;
   // A node that has just started may connect to the leader before the console
   // can reach it, so it has no status but is not unreachable.
   const pendingNames = joinNames(
@@ -129,6 +141,24 @@ export function summarizeHealth(
     ? "The node is up"
     : `All ${nodes.length} nodes are up`;
   return { kind: "good", text: `${upText}; ${tolerance}` };
+}
+
+/** Describes the first finding, or why they are unknown. Returns undefined if there are none. */
+function summarizeFindings(
+  { data, failure }: ClusterState["findings"],
+): Health | undefined {
+  if (failure !== "") {
+    return { kind: "warn", text: `Cannot check the nodes. ${failure}` };
+  }
+  if (data === undefined) return { kind: "", text: "Checking the nodes…" };
+  const [first] = data;
+  if (first === undefined) return undefined;
+  const { severity, node, problem } = first;
+  const text = node === "" ? problem : `${node}: ${problem}`;
+  return {
+    kind: severity === "down" ? "bad" : "warn",
+    text: addOtherCount(text, data.length - 1),
+  };
 }
 
 /**
@@ -160,9 +190,13 @@ function summarizeProblems(
     ].map(({ problem }) => problem),
     ...stuckQueues,
   ];
-  return others.length === 0
-    ? first
-    : `${first}; ${pluralize(others.length, "more problem")}`;
+  return first && addOtherCount(first, others.length);
+}
+
+function addOtherCount(problem: string, otherCount: number): string {
+  return otherCount === 0
+    ? problem
+    : `${problem}; ${pluralize(otherCount, "more problem")}`;
 }
 
 function joinNames(nodes: readonly NodeState[]): string {

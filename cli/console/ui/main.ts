@@ -5,12 +5,9 @@
 import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { AccessView } from "./access_view.ts";
-import {
-  type Cluster,
-  type ClusterChange,
-  useCluster,
-} from "./cluster_state.ts";
+import { type ClusterChange, useCluster } from "./cluster_state.ts";
 import { CursorView } from "./cursor_view.ts";
+import { useFindings } from "./findings.ts";
 import { GroupView } from "./group_view.ts";
 import { GroupsView } from "./groups_view.ts";
 import { summarizeHealth } from "./health.ts";
@@ -18,7 +15,7 @@ import { InternalsView } from "./internals_view.ts";
 import { ShortcutsDialog, useShortcuts } from "./shortcuts.ts";
 import { parseRoute, type Route } from "./links.ts";
 import { LogView } from "./log_view.ts";
-import { OverviewView } from "./overview_view.ts";
+import { type OverviewProps, OverviewView } from "./overview_view.ts";
 import { isLeaderClockWrong, renderClockNotices } from "./problems.ts";
 import { useStuckQueues } from "./queue_list.ts";
 import { QueueView } from "./queue_view.ts";
@@ -61,8 +58,9 @@ function App() {
   const idleQueues = useStuckQueues(cluster.leader?.nodeName);
   // A wrong clock makes new jobs look old.
   const stuckQueues = isLeaderClockWrong(cluster) ? [] : idleQueues;
+  const findings = useFindings(cluster);
   const { kind, text } = summarizeHealth(
-    { ...cluster, stuckQueues },
+    { ...cluster, findings, stuckQueues },
     Date.now(),
   );
   return html`
@@ -82,7 +80,7 @@ function App() {
     <main>
       ${cluster.change !== undefined ? renderClusterChange(cluster.change) : [
         renderClockNotices(cluster),
-        renderView(route, cluster, stuckQueues),
+        renderView(route, { cluster, findings, stuckQueues }),
       ]}
     </main>
     ${isHelpOpen &&
@@ -99,9 +97,9 @@ function renderClusterChange({ oldId, newId }: ClusterChange) {
 
 function renderView(
   { view, path }: Route,
-  cluster: Cluster,
-  stuckQueues: readonly string[],
+  props: OverviewProps,
 ) {
+  const { cluster } = props;
   const defaults = cluster.leader ?? cluster.snapshot?.nodes[0];
   switch (view) {
     case "#logs":
@@ -133,7 +131,7 @@ function renderView(
     case "#history":
       return html`<${InternalsView} cluster=${cluster} view=${view} />`;
     default:
-      return html`<${OverviewView} cluster=${cluster} stuckQueues=${stuckQueues} />`;
+      return html`<${OverviewView} ...${props} />`;
   }
 }
 

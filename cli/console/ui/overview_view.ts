@@ -4,7 +4,9 @@ import {
   renderFilterNotice,
   useMissingPermissions,
 } from "./filtered_listing.ts";
+import type { Finding } from "./findings.ts";
 import { NodeTable } from "./node_table.ts";
+import type { PollState } from "./polling.ts";
 import { Problems } from "./problems.ts";
 import { mergeQueues, useQueues } from "./queue_list.ts";
 import { QueueTable } from "./queues_view.ts";
@@ -26,21 +28,26 @@ const LISTED_KINDS = [
   "transaction",
 ] as const;
 
-interface Props {
+/** The state that the header shares with the Overview page. */
+export interface OverviewProps {
   readonly cluster: Cluster;
+  readonly findings: PollState<readonly Finding[]>;
   /** A description of each queue that assigns no job. */
   readonly stuckQueues: readonly string[];
 }
 
 /** Renders the Overview page. A user who may not read the nodes' status sees only listings. */
-export function OverviewView({ cluster, stuckQueues }: Props) {
+export function OverviewView(
+  { cluster, findings, stuckQueues }: OverviewProps,
+) {
   const queues = useQueues();
   const missing = useMissingPermissions(LISTED_KINDS);
   const rows = mergeQueues(queues.data ?? []);
   return html`
     <h2 class="visually-hidden">Overview</h2>
     ${cluster.isDenied ? renderClusterDenial(cluster.failure) : html`
-      <${Problems} cluster=${cluster} queues=${queues} stuckQueues=${stuckQueues} />
+      <${Problems} cluster=${cluster} findings=${findings} queues=${queues}
+        stuckQueues=${stuckQueues} />
       ${renderClusterFailure(cluster)}
       <${NodeTable} nodes=${cluster.nodes} />
       <${TrafficCharts} cluster=${cluster} />

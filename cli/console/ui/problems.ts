@@ -15,10 +15,10 @@ import {
 } from "../../shared/wrong_clocks.ts";
 import { getSkewMs } from "./clock.ts";
 import type { Cluster } from "./cluster_state.ts";
+import type { Finding } from "./findings.ts";
 import type { Queue } from "./messages.ts";
 import type { PollState } from "./polling.ts";
 import { type ProblemFilter, QueueNotices } from "./queue_problems.ts";
-import { type Finding, useReport } from "./report.ts";
 import { html, renderFailure, renderInlineCode } from "./view.ts";
 
 /** Problems that have one remedy. */
@@ -32,18 +32,16 @@ export interface MergedFinding extends Pick<Finding, "severity" | "remedy"> {
 
 interface Props {
   readonly cluster: Cluster;
+  readonly findings: PollState<readonly Finding[]>;
   readonly queues: PollState<readonly Queue[]>;
   /** A description of each queue that assigns no job. */
   readonly stuckQueues: readonly string[];
 }
 
 /** Renders each current problem with its remedy, or nothing if there is none. */
-export function Problems({ cluster, queues, stuckQueues }: Props) {
-  const { data: report, failure } = useReport(identifyState(cluster));
-  const findings = [
-    ...report?.findings ?? [],
-    ...stuckQueues.map(toStuckFinding),
-  ];
+export function Problems({ cluster, findings, queues, stuckQueues }: Props) {
+  const { data = [], failure } = findings;
+  const merged = mergeFindings([...data, ...stuckQueues.map(toStuckFinding)]);
   // Without a leader, the failure to list the queues is only a symptom. If they were listed
   // before, their table reports it.
   const queueFailure = cluster.leader === undefined || queues.data?.length
@@ -52,7 +50,7 @@ export function Problems({ cluster, queues, stuckQueues }: Props) {
   return html`
     <section class="notices" aria-label="Problems">
       ${renderFailure(failure && `Cannot check the nodes. ${failure}`)}
-      ${mergeFindings(findings).map(renderFinding)}
+      ${merged.map(renderFinding)}
       ${renderFailure(
         queueFailure && `The state of the queues is unknown. ${queueFailure}`,
       )}
@@ -100,13 +98,6 @@ export function mergeFindings(findings: readonly Finding[]): MergedFinding[] {
       }),
     ),
   }));
-}
-
-/** Returns a value that changes when a node fails or returns, or the leader changes. */
-function identifyState({ nodes, leader }: Cluster): string {
-  const unreachable = nodes.filter(({ isUnreachable }) => isUnreachable);
-  return [leader?.nodeName, ...unreachable.map(({ server }) => server.id)]
-    .join(" ");
 }
 
 function toStuckFinding(problem: string): Finding {

@@ -17,23 +17,10 @@ export interface Explanation {
   readonly evidence: readonly LogEvent[];
 }
 
-/** A current problem and its remedy. */
-export interface Finding {
-  /**
-   * "down" if writes fail, or "care" if they succeed but an operator should
-   * act. The values are fixed by the JSON report.
-   */
-  readonly severity: "down" | "care";
-  readonly node: string;
-  readonly problem: string;
-  readonly remedy: string;
-}
-
-/** The incidents, log lines and current problems of the cluster. */
+/** The incidents and log lines of the cluster. */
 export interface Report {
   readonly explanations: readonly Explanation[];
   readonly events: readonly LogEvent[];
-  readonly findings: readonly Finding[];
   /**
    * Says which events may be missing, if the events of a node do not cover the whole day.
    * The name is fixed by the JSON report.
@@ -41,7 +28,7 @@ export interface Report {
   readonly coverage_notice?: string;
 }
 
-/** Returns the latest report. A new value of `reloadKey` triggers an immediate poll. */
-export function useReport(reloadKey?: unknown): PollState<Report> {
-  return usePolling(fetchReport<Report>, POLL_INTERVAL_MS, [reloadKey]);
+/** Returns the latest report. */
+export function useReport(): PollState<Report> {
+  return usePolling(() => fetchReport<Report>("/explain"), POLL_INTERVAL_MS);
 }

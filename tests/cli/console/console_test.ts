@@ -31,6 +31,7 @@ async function withConsole(
         connect: { addrs: [address] },
         port: 0,
         explain: () => Promise.resolve("{}"),
+        check: () => Promise.resolve("[]"),
       });
       const entered = await fetch(served.url, { redirect: "manual" });
       await entered.body?.cancel();
@@ -117,6 +118,7 @@ Deno.test("startConsole() rejects a non-loopback address unless it is read-only"
     port: 0,
     isReadOnly: false,
     explain: () => Promise.resolve("{}"),
+    check: () => Promise.resolve("[]"),
   };
   for (const host of ["0.0.0.0", "::", "10.0.0.1", "console.example"]) {
     await assert.rejects(startConsole({ ...options, host }), {

@@ -6,6 +6,7 @@ import { GetStatusResponseSchema } from "../../../net/rpc/gen/proglog/v1/admin_p
 import { create } from "../../../net/rpc/protobuf.ts";
 
 const NOW_MS = 1_000_000;
+const NO_FINDINGS = { data: [], failure: "" };
 
 /** Returns the status of a healthy node, with some fields replaced. */
 function createStatus(fields = {}) {
@@ -49,6 +50,7 @@ function healthText(
     } as never],
     failure: "",
     isDenied: false,
+    findings: NO_FINDINGS,
   }, NOW_MS).text;
 }
 
@@ -140,7 +142,13 @@ for (const [name, { fields, text }] of Object.entries(CASES)) {
       status: toJson(status),
       isUnreachable: false,
     };
-    const cluster = { nodes: [node], leader: {}, logs: [], failure: "" };
+    const cluster = {
+      nodes: [node],
+      leader: {},
+      logs: [],
+      failure: "",
+      findings: NO_FINDINGS,
+    };
     assert.deepEqual(summarizeHealth(cluster, NOW_MS), {
       kind: isHealthy ? "good" : "warn",
       text,
@@ -186,3 +194,34 @@ Deno.test("summarizeHealth() and findProblems() report an urgent credential once
     [text],
   );
 });
+
+const LISTENER = { severity: "care", node: "a", problem: "lacks a listener" };
+const NO_LEADER = { severity: "down", node: "", problem: "no leader found" };
+
+/** The findings of `proglog status` for a node that reports no problem, and the header. */
+const FINDING_CASES = {
+  "a problem of a node": {
+    findings: { data: [LISTENER], failure: "" },
+    expected: { kind: "warn", text: "a: lacks a listener" },
+  },
+  "an outage": {
+    findings: { data: [NO_LEADER, LISTENER], failure: "" },
+    expected: { kind: "bad", text: "no leader found; 1 more problem" },
+  },
+  "a pending check": {
+    findings: { data: undefined, failure: "" },
+    expected: { kind: "", text: "Checking the nodes…" },
+  },
+  "a failed check": {
+    findings: { data: [], failure: "Timed out" },
+    expected: { kind: "warn", text: "Cannot check the nodes. Timed out" },
+  },
+};
+
+for (const [name, { findings, expected }] of Object.entries(FINDING_CASES)) {
+  Deno.test(`summarizeHealth() does not report a healthy cluster after ${name}`, () => {
+    const nodes = [{ server: { id: "a" }, status: toJson(createStatus()) }];
+    const cluster = { nodes, leader: {}, logs: [], failure: "", findings };
+    assert.deepEqual(summarizeHealth(cluster, NOW_MS), expected);
+  });
+}

@@ -191,7 +191,9 @@ export async function* streamWithResume(
     try {
       for await (const batch of streamBatches(nextRequest, signal)) {
         const offset = getResumeOffset(batch);
-        nextRequest = { ...baseRequest, start: "START_OFFSET", offset };
+        // The ID keeps the read from resuming in a new log with the same name.
+        const { logId } = batch;
+        nextRequest = { ...baseRequest, start: "START_OFFSET", offset, logId };
         yield batch;
       }
       return;

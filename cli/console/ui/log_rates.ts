@@ -38,9 +38,11 @@ export function createSnapshot(
 ): LogsSnapshot {
   const previousLogs = new Map(previous?.logs.map((log) => [log.name, log]));
   const rates = new Map<string, readonly number[]>();
-  for (const { name, nextOffset } of logs) {
+  for (const { id, name, nextOffset } of logs) {
     const previousLog = previousLogs.get(name);
     if (previous === undefined || previousLog === undefined) continue;
+    // The topic was deleted, and created again or restored.
+    if (previousLog.id !== id) continue;
     const appendedCount = Number(nextOffset) - Number(previousLog.nextOffset);
     const rate = Math.max(0, appendedCount / ((atMs - previous.atMs) / 1_000));
     const previousRates = previous.rates.get(name) ?? [];

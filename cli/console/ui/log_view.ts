@@ -1,5 +1,5 @@
 /** The page of a partition, or of a topic with one partition: its summary, its actions and its records. */
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 import { describePartition } from "../../../core/text/vocabulary.ts";
 import { call } from "./api.ts";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
@@ -52,6 +52,10 @@ export function LogView({ name, defaults }: ViewProps) {
     POLL_INTERVAL_MS,
     [name, dialogKind],
   );
+  // The read starts before the log is described, and restarts if another log takes its name.
+  const firstId = useRef<number | undefined>(undefined);
+  firstId.current ??= log?.id;
+  const readKey = log?.id === firstId.current ? "first" : log?.id;
   const withheldCount = log?.stableOffset === undefined
     ? 0
     : Number(log.nextOffset) - Number(log.stableOffset);
@@ -81,7 +85,7 @@ export function LogView({ name, defaults }: ViewProps) {
     ${name.endsWith(".dead") && html`<${DeadJobLinks} log=${name} />`}
     ${log !== undefined && log.topic === undefined &&
       renderTopicTabs({ name, partitionCount: 1 }, "records")}
-    <${Records} key=${name} kind="log" name=${name} title=${title} />
+    <${Records} key=${readKey} kind="log" name=${name} title=${title} />
     ${dialogKind !== undefined && log !== undefined && html`
       <${LogDialog} kind=${dialogKind} log=${log} onClose=${() =>
         setDialogKind(undefined)} />

@@ -1,6 +1,10 @@
 /** Tests the RPC client of the console's page. */
 import assert from "node:assert/strict";
-import { call, GET_SERVERS } from "../../../cli/console/ui/api.ts";
+import {
+  call,
+  GET_SERVERS,
+  streamWithResume,
+} from "../../../cli/console/ui/api.ts";
 import { replace } from "../support/proglog.ts";
 
 Deno.test("call() leaves connections for the status of nodes while other calls wait for a leader", async () => {
@@ -19,6 +23,28 @@ Deno.test("call() leaves connections for the status of nodes while other calls w
     election.resolve();
     await Promise.all(listings);
     assert.equal(sent.length, 10);
+  } finally {
+    undo();
+  }
+});
+
+Deno.test("streamWithResume() resumes only in the log that it has been reading", async () => {
+  const batch = { logId: 7, baseOffset: "0", records: [{}] };
+  const error = { code: "unavailable", message: "The leader has changed" };
+  const requests = [];
+  const undo = replace(globalThis, "fetch", (_, { body }) => {
+    const lines = requests.push(JSON.parse(body)) === 1
+      ? [batch, { error }]
+      : [];
+    const text = lines.map((line) => `${JSON.stringify(line)}\n`).join("");
+    return Promise.resolve(new Response(text));
+  });
+  try {
+    const { signal } = new AbortController();
+    await Array.fromAsync(
+      streamWithResume({ log: "a" }, { signal, onReconnect: () => {} }),
+    );
+    assert.deepEqual([requests[1].logId, requests[1].offset], [7, 1]);
   } finally {
     undo();
   }

@@ -19,6 +19,7 @@ import {
   type Sample,
   type StatusSnapshot,
 } from "./rates.ts";
+import { OVERDUE_MESSAGE, watchRequest } from "./polling.ts";
 import { errorMessage } from "./format.ts";
 
 const POLL_INTERVAL_MS = 2_000;
@@ -90,10 +91,14 @@ export function useCluster(): Cluster {
     let timer = 0;
     let isUnmounted = false;
     let latest = EMPTY_CLUSTER;
+    const markOverdue = () => {
+      if (isUnmounted || latest.failure !== "") return;
+      setCluster({ ...latest, leader: undefined, failure: OVERDUE_MESSAGE });
+    };
     const poll = async () => {
       latest = document.hidden && latest !== EMPTY_CLUSTER
         ? latest
-        : await fetchCluster(latest);
+        : await watchRequest(fetchCluster(latest), markOverdue);
       if (isUnmounted) return;
       setCluster(latest);
       timer = setTimeout(

@@ -8,13 +8,34 @@ import { errorMessage } from "./format.ts";
  */
 const BACKOFF = { factor: 5, maxMs: 30_000 };
 
+/** The time without a response after which the previous one counts as out of date. */
+const OVERDUE_MS = 5_000;
+/** The failure of a poll whose response is overdue. */
+export const OVERDUE_MESSAGE = `No response for ${OVERDUE_MS / 1_000} s.`;
+
+/**
+ * Returns the result of a request, and calls `onOverdue` if it takes long. A request may
+ * wait for a leader until it times out, and forever if the console's server is suspended.
+ */
+export async function watchRequest<Result>(
+  request: Promise<Result>,
+  onOverdue: () => void,
+): Promise<Result> {
+  const timer = setTimeout(onOverdue, OVERDUE_MS);
+  try {
+    return await request;
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
 /** The state of a polled request. */
 export interface PollState<Data> {
   /** The latest successful response, or undefined until there is one. */
   readonly data: Data | undefined;
   /**
    * The error message of the latest request, or an empty string if it
-   * succeeded.
+   * succeeded. It is `OVERDUE_MESSAGE` while a response is overdue.
    */
   readonly failure: string;
 }
@@ -36,12 +57,19 @@ export function usePolling<Data>(
     let isCancelled = false;
     let hasData = false;
     let timer = 0;
+    const markOverdue = () =>
+      isCancelled ||
+      setState((state) =>
+        state.data === undefined || state.failure !== ""
+          ? state
+          : { ...state, failure: OVERDUE_MESSAGE }
+      );
     const poll = async () => {
       let pauseMs = intervalMs;
       try {
         if (!document.hidden || !hasData) {
           const startedMs = Date.now();
-          const data = await load();
+          const data = await watchRequest(load(), markOverdue);
           if (isCancelled) return;
           hasData = true;
           pauseMs = Math.max(

@@ -13,7 +13,7 @@ import {
   type ScheduleRequest,
 } from "./schedule_dialog.ts";
 import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
-import { html, renderFailure } from "./view.ts";
+import { html, renderFailure, renderPollFailure } from "./view.ts";
 
 const POLL_INTERVAL_MS = 5_000;
 
@@ -48,7 +48,10 @@ export function ScheduleTable({ topic, queue }: Props) {
     html`<p class=${result.kind} role="status">${result.text}</p>`;
   const dialog = request !== undefined &&
     html`<${ScheduleDialog} ...${request} topic=${topic} onClose=${handleClose} />`;
-  return [renderFailure(failure), table, status, dialog];
+  const notice = table
+    ? renderPollFailure({ data, failure })
+    : renderFailure(failure && `The schedules are unknown. ${failure}`);
+  return [notice, table, status, dialog];
 }
 
 function createColumns(

@@ -363,7 +363,8 @@ function describeFullTable(table: NodeTable): NodeProblem {
   };
 }
 
-function describeFailedCheck(
+/** Returns the problem that a failed readiness check shows. */
+export function describeFailedCheck(
   { name, problem }: { readonly name: string; readonly problem: string },
 ): NodeProblem {
   switch (name) {

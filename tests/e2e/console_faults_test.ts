@@ -19,6 +19,10 @@ const STEPS: readonly [string, (session: ConsoleSession) => Promise<void>][] = [
   ["says that some partitions lack a queue", checkMissingPartitions],
   ["says that a restore is incomplete", checkIncompleteRestore],
   ["marks the values of a failed poll as out of date", checkFailedPolls],
+  ["marks the values as out of date while a poll hangs", checkHangingPolls],
+  ["drops the records of a deleted topic", checkRecreatedTopic],
+  ["does not call a stopping node drained", checkStoppingNode],
+  ["blames no permission that it has not checked", checkUnknownPermissions],
   ["does not deny incidents that it cannot know", checkEmptyHistory],
   ["warns of ages from a leader with a wrong clock", checkLeaderClock],
   ["computes ages with the cluster's clock", checkLocalClock],
@@ -110,6 +114,61 @@ async function checkFailedPolls({ page }: ConsoleSession) {
     await page.unrouteAll();
     await notice.waitFor({ state: "detached" });
   }
+}
+
+async function checkHangingPolls({ page, cluster }: ConsoleSession) {
+  await using client = connect(cluster);
+  await client.queue("pay").schedule("rent", { everyMs: DAY_MS });
+  const polls = [
+    ["overview", "Log/GetServers", "Uptime"],
+    ["queues/pay:workers", "Queues/ListQueues", "All 2 partitions"],
+    ["queues/pay:workers", "Queues/ListSchedules", "Next run"],
+  ];
+  const notice = page.getByText("are out of date. No response");
+  for (const [fragment, method, loadedText] of polls) {
+    await open(page, fragment);
+    await page.getByText(loadedText).first().waitFor();
+    const { promise, resolve } = Promise.withResolvers<void>();
+    await page.route(
+      `**/*.${method}`,
+      (route) => promise.then(() => route.continue()),
+    );
+    await notice.waitFor();
+    resolve();
+    await page.unrouteAll({ behavior: "wait" });
+    await notice.waitFor({ state: "detached" });
+  }
+}
+
+async function checkRecreatedTopic({ page, cluster }: ConsoleSession) {
+  await cluster.run("topics", "create", "notes");
+  await cluster.run("produce", "--topic", "notes", "old note");
+  await open(page, "logs/notes");
+  await page.getByText("old note").waitFor();
+  await cluster.run("topics", "delete", "notes", "--yes");
+  await cluster.run("topics", "create", "notes");
+  await cluster.run("produce", "--topic", "notes", "new note");
+  await page.getByText("new note").waitFor();
+  assert.equal(await page.getByText("old note").count(), 0);
+}
+
+async function checkStoppingNode({ page }: ConsoleSession) {
+  const check = { name: "not_draining", problem: "the agent is stopping" };
+  await changeResponses(page, "proglog.v1.Admin/GetStatus", (status) => {
+    if (status.nodeName === "node-3") status.failedChecks = [check];
+  });
+  await open(page, "overview");
+  await page.getByLabel("Nodes").getByText("stopping").waitFor();
+}
+
+async function checkUnknownPermissions({ page }: ConsoleSession) {
+  const json = { code: "unavailable", message: "There is no leader" };
+  await page.route(
+    "**/*.Access/Explain",
+    (route) => route.fulfill({ status: 503, json }),
+  );
+  await open(page, "groups");
+  await page.getByText("No groups or cursors are listed.").waitFor();
 }
 
 async function checkEmptyHistory({ page }: ConsoleSession) {

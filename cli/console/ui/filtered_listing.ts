@@ -46,12 +46,13 @@ export function renderFilterNotice(
   return html`<p class="notice info">${text}${names}.</p>`;
 }
 
-/** Describes an empty listing. It says that nothing exists only if nothing is hidden. */
+/** Describes an empty listing. It gives a reason only if the permissions are known. */
 export function describeEmptyListing(
   plural: string,
   missing: MissingPermissions,
 ): string {
-  return missing?.length === 0
+  if (missing === undefined) return `No ${plural} are listed.`;
+  return missing.length === 0
     ? `There are no ${plural} yet.`
     : `You can see no ${plural} with your permissions.`;
 }

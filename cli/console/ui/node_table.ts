@@ -1,7 +1,10 @@
 /** The table of nodes, with the actions that transfer leadership, drain and remove. */
 import type { ComponentChild } from "preact";
 import { useState } from "preact/hooks";
-import { formatUtilization } from "../../shared/node_problems.ts";
+import {
+  describeFailedCheck,
+  formatUtilization,
+} from "../../shared/node_problems.ts";
 import { call } from "./api.ts";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
 import type { Node } from "./cluster_state.ts";
@@ -92,13 +95,14 @@ interface RowProps {
 function NodeRow({ node, onAction, onRequestConfirmation }: RowProps) {
   const { server, status, replica, isUnreachable } = node;
   const { id } = server;
-  const isDrained = status?.failedChecks.some(({ name }) =>
+  const drainCheck = status?.failedChecks.find(({ name }) =>
     name === "not_draining"
   );
+  const isDrained = drainCheck !== undefined;
   const role = isUnreachable
     ? "unreachable"
     : isDrained
-    ? "drained"
+    ? describeFailedCheck(drainCheck).kind
     : server.isLeader
     ? "leader"
     : replica?.role ?? "follower";

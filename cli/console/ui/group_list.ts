@@ -2,7 +2,12 @@
 import { useRef } from "preact/hooks";
 import { call, listAll } from "./api.ts";
 import { getNowMs } from "./clock.ts";
-import { countWorstCase, type LagTotals, sumGroupLags } from "./lag.ts";
+import {
+  countWorstCase,
+  isComparable,
+  type LagTotals,
+  sumGroupLags,
+} from "./lag.ts";
 import type { Group } from "./messages.ts";
 import { type PollState, usePolling } from "./polling.ts";
 import { isUnsupportedCallError } from "./queue_list.ts";
@@ -45,17 +50,21 @@ export function useGroup(
   name: string,
   reloadKey: unknown,
 ): PollState<TrackedGroup> {
-  const samples = useRef<readonly LagSample[]>([]);
+  const latest = useRef<TrackedGroup | undefined>(undefined);
   const load = async (): Promise<TrackedGroup> => {
     const group = await call<Group>("proglog.v1.Groups/Describe", { name });
     const lag = sumGroupLags(group.topics);
     const sample = { atMs: getNowMs(), records: countWorstCase(lag) };
-    samples.current = [...samples.current, sample].slice(-SAMPLES_MAX);
+    const earlier = latest.current;
+    const history = earlier && isComparable(earlier.lag, lag)
+      ? earlier.samples
+      : [];
+    const samples = [...history, sample].slice(-SAMPLES_MAX);
     const uncommittedCount = group.topics.reduce(
       (sum, topic) => sum + topic.uncommittedCount,
       0,
     );
-    return { group, lag, uncommittedCount, samples: samples.current };
+    return latest.current = { group, lag, uncommittedCount, samples };
   };
   return usePolling(load, POLL_INTERVAL_MS, [reloadKey]);
 }

@@ -103,6 +103,14 @@ export function countWorstCase({ records, unknown }: LagTotals): number {
   return records + (unknown?.records ?? 0);
 }
 
+/**
+ * Reports whether a lag continues the series of an earlier one. A lag without an upper
+ * bound, as while its topic is deleted, is not comparable with one that has a bound.
+ */
+export function isComparable(earlier: LagTotals, lag: LagTotals): boolean {
+  return (earlier.unknown?.records === 0) === (lag.unknown?.records === 0);
+}
+
 function getSoonestLossMs({ timeToLossMs, unknown }: LagTotals): number {
   return Math.min(timeToLossMs, unknown?.timeToLossMs ?? Infinity);
 }

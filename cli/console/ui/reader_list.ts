@@ -10,6 +10,7 @@ import { describeState, listGroups } from "./group_list.ts";
 import {
   compareByUrgency,
   countWorstCase,
+  isComparable,
   type LagTotals,
   sumGroupLags,
   sumLags,
@@ -91,9 +92,12 @@ export function trackReaders(
   previous: readonly TrackedReader[],
   readers: readonly Reader[],
 ): TrackedReader[] {
-  const histories = new Map(previous.map((it) => [it.key, it.recentLags]));
+  const byKey = new Map(previous.map((it) => [it.key, it]));
   return readers.map((reader) => {
-    const history = histories.get(reader.key) ?? [];
+    const earlier = byKey.get(reader.key);
+    const history = earlier && isComparable(earlier.lag, reader.lag)
+      ? earlier.recentLags
+      : [];
     const lags = [...history, countWorstCase(reader.lag)];
     return { ...reader, recentLags: lags.slice(-SAMPLES_MAX) };
   });

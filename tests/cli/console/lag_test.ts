@@ -171,3 +171,16 @@ Deno.test("describeOverrides() names only the topics whose queues override a set
     "The queue of b overrides the group's settings with proglog.order.by.key=true, proglog.rate.max=5.",
   ]);
 });
+
+Deno.test("trackReaders() does not compare a lag with one that was unknown", () => {
+  const track = (previous, topics) =>
+    trackReaders(
+      previous,
+      toReaders({
+        groups: [{ name: "billing", state: "Empty", topics }],
+        cursors: [],
+      }, ""),
+    );
+  const restored = [{ topic: "orders", lag: createLag({ records: 2 }) }];
+  assert.deepEqual(track(track([], []), restored)[0].recentLags, [2]);
+});

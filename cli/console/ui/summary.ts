@@ -2,6 +2,7 @@
  * Formats the slowly changing properties of a cluster: versions, certificate
  * expiry and retention.
  */
+import { findCurrentLeader } from "../../shared/current_leader.ts";
 import { getChainExpiryMs } from "../../shared/node_problems.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
 import type { LogInfo, NodeStatus } from "./messages.ts";
@@ -17,11 +18,18 @@ export interface SummaryItem {
   readonly isUrgent: boolean;
 }
 
-/** Returns the cluster summary, based on the nodes that responded. */
+/**
+ * Returns the cluster summary, based on the nodes that responded. Where they differ, it
+ * shows the values of the leader, because those are in effect.
+ */
 export function summarizeCluster(
-  nodes: readonly NodeStatus[],
+  statuses: readonly NodeStatus[],
   nowMs: number,
 ): SummaryItem[] {
+  const leader = findCurrentLeader(statuses);
+  const nodes = statuses.toSorted((a, b) =>
+    Number(b === leader) - Number(a === leader)
+  );
   const [firstNode] = nodes;
   if (firstNode === undefined) return [];
   const versions = [...new Set(nodes.map(({ version }) => version))].sort();

@@ -10,7 +10,8 @@ import type { LogInfo, NodeStatus } from "../../../cli/console/ui/messages.ts";
 
 function node(version: string, certificateDays: number): NodeStatus {
   const certificateEndsMs = `${certificateDays * DAY_MS}`;
-  return { version, certificateEndsMs, retentionMs: `${7 * DAY_MS}` } as never;
+  const retentionMs = `${7 * DAY_MS}`;
+  return { version, certificateEndsMs, retentionMs, logs: [] } as never;
 }
 
 Deno.test("summarizeCluster() reports the versions, the earliest certificate expiry and the default retention", () => {
@@ -30,6 +31,20 @@ Deno.test("summarizeCluster() reports the versions, the earliest certificate exp
   assert.equal(versions, "Version 0.1.0 and 0.2.0!");
   assert.equal(certificates, "Certificates expire in 5 days!");
   assert.deepEqual(summarize([]), []);
+});
+
+Deno.test("summarizeCluster() reports the default retention and feature level of the leader", () => {
+  const follower = { ...node("0.9.0", 90), featureLevel: { level: 14 } };
+  const leader = {
+    ...follower,
+    retentionMs: `${30 * DAY_MS}`,
+    featureLevel: { level: 15 },
+    logs: [{ raft: { isLeader: true, term: "2" } }],
+  };
+  const items = summarizeCluster([follower, leader], 0);
+  const getText = (name: string) => items.find((it) => it.name === name).text;
+  assert.equal(getText("Default retention"), "30 days");
+  assert.equal(getText("Feature level"), "15");
 });
 
 Deno.test("formatRetention() combines a log's own limits with the defaults", () => {

@@ -1,5 +1,6 @@
 /** Summarizes the health of the cluster in one sentence for the page header. */
 import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
+import { hasWaitingClients } from "../../shared/kafka_notices.ts";
 import { findSettingDifferences } from "../../shared/setting_differences.ts";
 import {
   checkNodeStatus,
@@ -140,6 +141,10 @@ export function summarizeHealth(
   const upText = nodes.length === 1
     ? "The node is up"
     : `All ${nodes.length} nodes are up`;
+  if (hasWaitingClients(nodes)) {
+    const text = `${upText}, but clients wait for a topic or a transaction`;
+    return { kind: "warn", text };
+  }
   return { kind: "good", text: `${upText}; ${tolerance}` };
 }
 

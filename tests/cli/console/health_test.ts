@@ -225,3 +225,16 @@ for (const [name, { findings, expected }] of Object.entries(FINDING_CASES)) {
     assert.deepEqual(summarizeHealth(cluster, NOW_MS), expected);
   });
 }
+
+Deno.test("summarizeHealth() mentions waiting clients, as the verdict of proglog status does", () => {
+  const status = toJson(createStatus({ kafka: { waitCount: 1 } }));
+  const nodes = [{ server: { id: "a" }, status }];
+  const cluster = { nodes, leader: {}, logs: [], failure: "" };
+  assert.deepEqual(
+    summarizeHealth({ ...cluster, findings: NO_FINDINGS }, NOW_MS),
+    {
+      kind: "warn",
+      text: "The node is up, but clients wait for a topic or a transaction",
+    },
+  );
+});

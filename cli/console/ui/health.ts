@@ -36,6 +36,8 @@ interface NodeState {
 interface ClusterState {
   readonly nodes: readonly NodeState[];
   readonly leader: unknown;
+  /** Set once a poll has succeeded. */
+  readonly snapshot?: unknown;
   /** Set if another cluster responds in the place of this one. */
   readonly change?: unknown;
   readonly logs: readonly Pick<
@@ -73,7 +75,12 @@ export function summarizeHealth(
   if (isDenied) return { kind: "", text: "No permission to see the health" };
   if (failure !== "") return { kind: "bad", text: failure };
   if (nodes.length === 0) {
-    return { kind: "", text: "Connecting to the cluster…" };
+    return cluster.snapshot === undefined
+      ? { kind: "", text: "Connecting to the cluster…" }
+      : {
+        kind: "bad",
+        text: "No leader; the nodes that respond have not joined a cluster",
+      };
   }
   const unreachableNames = joinNames(
     nodes.filter(({ isUnreachable }) => isUnreachable),

@@ -69,6 +69,14 @@ Deno.test("summarizeHealth() reports a node as unreachable only if the leader ca
   );
 });
 
+Deno.test("summarizeHealth() reports an outage if only nodes without a cluster respond", () => {
+  const state = { nodes: [], logs: [], failure: "", findings: NO_FINDINGS };
+  assert.match(summarizeHealth(state, NOW_MS).text, /^Connecting/);
+  const health = summarizeHealth({ ...state, snapshot: {} }, NOW_MS);
+  assert.match(health.text, /^No leader; .* have not joined/);
+  assert.equal(health.kind, "bad");
+});
+
 const SETTINGS = { backupIntervalMs: 10_000n };
 
 /** The status fields of a node, and the header that they must produce. */

@@ -1,6 +1,6 @@
 /**
  * Finds the groups and cursors whose committed position is outside a partition, or soon will
- * be. The deleted jobs of a queue are a finding of `queue_health.ts`.
+ * be, and the groups that wait for a rebalance. The deleted jobs of a queue are a finding of `queue_health.ts`.
  */
 import {
   isAtRisk,
@@ -45,7 +45,7 @@ interface SearchResult {
 
 /**
  * Returns notices about the visible readers that a trim or retention has overtaken or soon
- * will, and about the groups that are beyond the end of a partition. It omits what it cannot
+ * will, and about the groups that are beyond the end of a partition or rebalance. It omits what it cannot
  * read in time.
  */
 export async function checkReaders(
@@ -68,7 +68,12 @@ export async function checkReaders(
       ),
   );
   const positions = listPositions(readers);
-  return [listOvertaken(positions), listThreatened(positions), beyondEnd]
+  return [
+    listOvertaken(positions),
+    listThreatened(positions),
+    beyondEnd,
+    listRebalancing(readers),
+  ]
     .flatMap(limitNotices);
 }
 
@@ -197,6 +202,20 @@ function listThreatened(positions: readonly Position[]): Diagnosis[] {
       remedy: `Start or speed up the reader, or raise the limits with \`${
         formatCommand("topics set", [it.topic])
       }\``,
+      isNotice: true,
+    }));
+}
+
+/** Returns a notice for each classic group that waits for its members to join again. */
+function listRebalancing(readers: readonly Reader[]): Diagnosis[] {
+  return readers.filter(({ state }) => state === "PreparingRebalance")
+    .map((reader) => ({
+      observation: `${
+        describeReader(reader)
+      } is rebalancing, so its members may read nothing until all have joined again`,
+      remedy: `If it lasts, list the members with \`${
+        formatCommand("groups describe", [reader.name], { kind: "group" })
+      }\`. The group waits for one that is gone until its session times out, which each election restarts`,
       isNotice: true,
     }));
 }

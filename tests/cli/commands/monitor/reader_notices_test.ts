@@ -1,5 +1,6 @@
 /** Tests the notices of `proglog doctor` about readers whose position is outside a partition. */
 import assert from "node:assert/strict";
+import { waitFor } from "../../../combinations/support/wait.ts";
 import { GroupClient } from "../../../net/gateway/kafka/support/group_client.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
 import { TestCluster } from "../../support/cluster.ts";
@@ -72,6 +73,26 @@ Deno.test("doctor reports a group whose commit is beyond the end of a partition"
     await runDoctor(cluster),
     /-- group "g": its committed offset 8 is beyond the end of partition 0 of topic pay, which is 3/,
   );
+});
+
+Deno.test("doctor reports a group that waits for a member to join again", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await using first = await KafkaClient.connect(cluster.kafkaPort);
+  await using second = await KafkaClient.connect(cluster.kafkaPort);
+  await cluster.create("pay", "a");
+  const group = new GroupClient(first, "g");
+  const silent = await group.join("pay");
+  assert.doesNotMatch(await runDoctor(cluster), /rebalancing/);
+  const joining = new GroupClient(second, "g").join("pay");
+  await waitFor(
+    () => "the rebalance",
+    async () => (await cluster.client.groups.describe("g")).state !== "Stable",
+  );
+  assert.match(await runDoctor(cluster), /-- group "g" is rebalancing/);
+  await group.leave(silent);
+  await joining;
 });
 
 Deno.test("doctor causes no denial for a user who may not see the readers", () =>

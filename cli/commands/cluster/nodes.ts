@@ -7,6 +7,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { Plan } from "../../../net/client/mod.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
+  type ClusterSnapshot,
   findReachableNode,
   takeClusterSnapshot,
 } from "../../shared/cluster_snapshot.ts";
@@ -197,26 +198,42 @@ async function warnOfStop(
   plan: Plan,
   drained: string,
 ): Promise<string | undefined> {
+  const snapshot = await tryTakeSnapshot(options);
+  if (snapshot === undefined) return undefined;
+  const warnings = [
+    ...describeRestartRisks(snapshot, drained),
+    ...describeAbsentVoters(snapshot, drained),
+    ...describeUnfitSuccessors(snapshot, drained, Date.now()),
+  ];
+  for (const text of warnings) {
+    printNotice(`warning: ${text}; see \`proglog doctor\``);
+  }
+  return describeOvercount(snapshot, plan, drained);
+}
+
+/** Takes a snapshot of the cluster. It resolves to undefined if that fails or takes too long. */
+async function tryTakeSnapshot(
+  options: ClientOptions,
+): Promise<ClusterSnapshot | undefined> {
   const timeoutMs = Math.min(options.timeoutMs, SUCCESSOR_TIMEOUT_MS);
   try {
-    const snapshot = await takeClusterSnapshot({
-      ...options,
-      timeoutMs,
-      isQuiet: true,
-    });
-    const warnings = [
-      ...describeRestartRisks(snapshot, drained),
-      ...describeAbsentVoters(snapshot, drained),
-      ...describeUnfitSuccessors(snapshot, drained, Date.now()),
-    ];
-    for (const text of warnings) {
-      printNotice(`warning: ${text}; see \`proglog doctor\``);
-    }
-    return describeOvercount(snapshot, plan, drained);
+    return await takeClusterSnapshot({ ...options, timeoutMs, isQuiet: true });
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return undefined;
   }
+}
+
+/** Returns the plan of a removal. A dry run gets a remark if it counts a silent voter. */
+async function checkRemoval(options: ClientOptions, plan: Plan): Promise<Plan> {
+  const { done, voters, remarks } = plan;
+  const removed = voters?.before.voters
+    .find((name) => !voters.after.voters.includes(name));
+  if (done || removed === undefined) return plan;
+  const snapshot = await tryTakeSnapshot(options);
+  const warning = snapshot && describeOvercount(snapshot, plan, removed);
+  if (warning === undefined) return plan;
+  return { ...plan, remarks: [...remarks, `WARNING: ${warning}`] };
 }
 
 /** Formats the dry run of a drain. The agent's plan is that of the stop that may follow. */
@@ -269,10 +286,15 @@ export function removeCommand(): AnyCommand {
   return addPlanOptions(addClientOptions(command))
     .option("--force", "remove the node even if it is alive", false)
     .action(async (node: string, _, cmd) => {
+      const options = readClientOptions(cmd);
       const living = cmd.opts().force ? "removed" : "refused";
       await runPlan(
         cmd,
-        (client, mode) => client.removeNode({ node, mode, living }),
+        async (client, mode) =>
+          await checkRemoval(
+            options,
+            await client.removeNode({ node, mode, living }),
+          ),
       );
       printNotice(
         "a removed node joins again if its agent reaches the cluster, so disable its service",
@@ -303,12 +325,18 @@ export function leaveCommand(): AnyCommand {
       }
       await confirmPlan(cmd, async (client) => {
         const { nodeId } = await client.status();
-        return await client.leave(nodeId, "dry_run");
+        return await checkRemoval(
+          options,
+          await client.leave(nodeId, "dry_run"),
+        );
       });
       const { plan, node } = await withClient(options, async (client) => {
         const { nodeId, nodeName } = await client.status();
         const plan = await client.leave(nodeId, readMode(cmd));
-        return { plan, node: { id: nodeId, name: nodeName } };
+        return {
+          plan: await checkRemoval(options, plan),
+          node: { id: nodeId, name: nodeName },
+        };
       });
       if (options.json || !plan.done) {
         return printPlan(plan, { ...options, extraFields: { node } });

@@ -70,24 +70,26 @@ export function describeAbsentVoters(
 }
 
 /**
- * Returns a warning if the plan of a stop counts more voters as reachable than have responded.
+ * Returns a warning if the plan of a stop or a removal counts more voters as reachable than have responded.
  * They may have just failed, or only this machine may be unable to reach them.
  */
 export function describeOvercount(
   { nodes }: ClusterSnapshot,
   { voters }: Pick<Plan, "voters">,
-  drained: string,
+  gone: string,
 ): string | undefined {
   if (voters === undefined) return undefined;
-  const { voters: names, reachable, quorum } = voters.before;
+  const { before: { voters: names, reachable }, after } = voters;
   const silent = nodes
     .filter(({ name, status }) => status === undefined && names.includes(name))
     .map(({ name }) => name);
   const respondingCount = names.length - silent.length;
   if (respondingCount >= reachable) return undefined;
-  const remainingCount = respondingCount - Number(names.includes(drained));
-  const risk = remainingCount < quorum
-    ? `, and stopping ${drained} may end the majority`
+  const remaining = after.voters
+    .filter((name) => name !== gone && !silent.includes(name));
+  const action = after.voters.length < names.length ? "removing" : "stopping";
+  const risk = remaining.length < after.quorum
+    ? `, and ${action} ${gone} may end the majority`
     : "";
   return `${
     silent.join(" and ")

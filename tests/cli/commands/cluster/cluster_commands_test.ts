@@ -99,7 +99,7 @@ Deno.test("drain warns of a certificate file that the agent could not use after 
     await until("the warning", async () => warning.test(await drain()));
   }));
 
-Deno.test("drain --json warns that the plan counts a voter that does not respond", () =>
+Deno.test("drain, remove and leave warn that their plan counts a voter that does not respond", () =>
   Workspace.use(async (workspace) => {
     // The leader counts a silent voter for an election timeout.
     const flags = ["--insecure", "--election-timeout", "5s"];
@@ -112,22 +112,30 @@ Deno.test("drain --json warns that the plan counts a voter that does not respond
     const c = await workspace.agent({ name: "c", args });
     const run = (line: string) =>
       proglog([...line.split(" "), "--insecure", ...a.address]);
-    await until(
-      "three voters",
-      async () => /3 of 3/.test((await run("status --check")).out),
-    );
-    const readWarnings = async (): Promise<string[]> => {
-      const { code, out, err } = await run("cluster drain --dry-run --json");
+    const waitForVoters = () =>
+      until(
+        "three voters",
+        async () => /^healthy: 3 of 3/.test((await run("status --check")).out),
+      );
+    const runWhileSilent = async (line: string): Promise<string> => {
+      await waitForVoters();
+      c.kill("SIGSTOP");
+      const { code, out, err } = await run(line)
+        .finally(() => c.kill("SIGCONT"));
       assert.equal(code, 0, err);
-      return JSON.parse(out).warnings;
+      return out;
     };
-    assert.deepEqual(await readWarnings(), []);
-
-    c.kill("SIGSTOP");
-    using cleanup = new DisposableStack();
-    cleanup.defer(() => c.kill("SIGCONT"));
+    const drain = "cluster drain --dry-run --json";
+    await waitForVoters();
+    assert.deepEqual(JSON.parse((await run(drain)).out).warnings, []);
     assert.match(
-      (await readWarnings()).join("\n"),
-      /^c did not respond, .* stopping a may end the majority$/m,
+      JSON.parse(await runWhileSilent(drain)).warnings[0],
+      /^c did not respond, .* stopping a may end the majority$/,
     );
+    for (const verb of ["remove b --force", "leave"]) {
+      assert.match(
+        await runWhileSilent(`cluster ${verb} --dry-run`),
+        /c did not respond, .* removing [ab] may end the majority/,
+      );
+    }
   }, { commands: "process" }));

@@ -450,7 +450,10 @@ Deno.test("describeOvercount() warns if a plan counts a voter that does not resp
   }];
   const describe = (reachable: number) =>
     describeOvercount({ nodes }, {
-      voters: { before: { voters: ["a", "b", "c"], reachable, quorum: 2 } },
+      voters: {
+        before: { voters: ["a", "b", "c"], reachable, quorum: 2 },
+        after: { voters: ["a", "b", "c"], quorum: 2 },
+      },
     }, "c");
   assert.match(
     describe(3),

@@ -9,6 +9,8 @@ import type { TimelineEvent } from "./timeline.ts";
 
 /** How long after the step of a clock its notice appears. */
 const STEP_AGE_MAX_MS = DAY_MS;
+/** Maximum number of notices for one node. `doctor history` lists all steps. */
+const PERIODS_MAX = 3;
 
 /** A period in which a node's clock differed from its current setting. */
 interface SkewedPeriod {
@@ -36,9 +38,9 @@ export function listClockNotices({ nodes }: ClusterSnapshot): string[] {
 }
 
 /**
- * Returns a notice for each node that has led before a step of its clock. Jobs and schedules
- * keep no trace of such a period, so the nodes' events are the only evidence. It omits a
- * clock that is wrong now, which is a finding.
+ * Returns a notice for each recent period in which a node has led before a step of its clock.
+ * Jobs and schedules keep no trace of it, so the nodes' events are the only evidence. It
+ * omits a clock that is wrong now, which is a finding.
  */
 export function checkClockSteps(
   { nodes }: ClusterSnapshot,
@@ -46,13 +48,13 @@ export function checkClockSteps(
   nowMs: number,
 ): Diagnosis[] {
   const wrongClocks = findWrongClocks(nodes, Date.now());
-  return nodes.filter((node) => !wrongClocks.has(node)).flatMap((node) => {
-    const period = listSkewedPeriods(events, node.name).find((period) =>
-      period.endMs >= nowMs - STEP_AGE_MAX_MS &&
-      mayHaveLed(node, events, period)
-    );
-    return period === undefined ? [] : toNotice(node.name, period, nowMs);
-  });
+  return nodes.filter((node) => !wrongClocks.has(node)).flatMap((node) =>
+    listSkewedPeriods(events, node.name)
+      .filter(({ endMs }) => endMs >= nowMs - STEP_AGE_MAX_MS)
+      .filter((period) => mayHaveLed(node, events, period))
+      .slice(0, PERIODS_MAX)
+      .map((period) => toNotice(node.name, period, nowMs))
+  );
 }
 
 /** Lists the periods in which a node's clock was off by more than a minute, newest first. */

@@ -44,6 +44,10 @@ const ROWS = {
     ],
     expected: /^$/,
   },
+  "a clock that was wrong in both directions": {
+    events: [step(5, DAY_MS), step(4, -DAY_MS - HOUR_MS), step(3, HOUR_MS)],
+    expected: /60 min behind .*\n.* 24 h ahead of/,
+  },
   "a correction more than a day ago": {
     events: [elect(40, "a"), step(30, -DAY_MS)],
     expected: /^$/,

@@ -48,8 +48,8 @@ interface ClusterState {
   readonly failure: string;
   /** Whether the user may not read the status of nodes. */
   readonly isDenied: boolean;
-  /** The problems that `proglog status` reports. */
-  readonly findings: PollState<readonly Finding[]>;
+  /** The problems that `proglog status` reports. By default, they are unknown. */
+  readonly findings?: PollState<readonly Finding[]>;
   /** A description of each queue that assigns no job. */
   readonly stuckQueues?: readonly string[];
 }
@@ -68,7 +68,9 @@ export function summarizeHealth(
   cluster: ClusterState,
   nowMs: number,
 ): Health {
-  const { nodes, leader, logs, failure, isDenied, stuckQueues = [] } = cluster;
+  const { nodes, leader, logs, failure, isDenied } = cluster;
+  const { findings = { data: undefined, failure: "" }, stuckQueues = [] } =
+    cluster;
   if (cluster.change !== undefined) {
     return { kind: "bad", text: "The cluster has changed" };
   }
@@ -85,7 +87,12 @@ export function summarizeHealth(
   const unreachableNames = joinNames(
     nodes.filter(({ isUnreachable }) => isUnreachable),
   );
+  const verdict = summarizeFindings(findings);
   if (leader === undefined) {
+    // The check also recognizes a leader whose certificate the console rejects.
+    const hasLeader = findings.failure === "" &&
+      findings.data?.[0]?.severity === "care";
+    if (hasLeader && verdict !== undefined) return verdict;
     const [blocked] = nodes.flatMap(({ status }) =>
       status?.logs[0]?.raft?.blockedElection ?? []
     );
@@ -135,7 +142,6 @@ export function summarizeHealth(
   }
   const problems = summarizeProblems(nodes, stuckQueues, nowMs);
   if (problems !== undefined) return { kind: "warn", text: problems };
-  const verdict = summarizeFindings(cluster.findings);
   if (verdict !== undefined) return verdict;
   // A node that has just started may connect to the leader before the console
   // can reach it, so it has no status but is not unreachable.
@@ -157,7 +163,7 @@ export function summarizeHealth(
 
 /** Describes the first finding, or why they are unknown. Returns undefined if there are none. */
 function summarizeFindings(
-  { data, failure }: ClusterState["findings"],
+  { data, failure }: PollState<readonly Finding[]>,
 ): Health | undefined {
   if (failure !== "") {
     return { kind: "warn", text: `Cannot check the nodes. ${failure}` };

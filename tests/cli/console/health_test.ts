@@ -191,6 +191,7 @@ Deno.test("summarizeHealth() and findProblems() report an urgent credential once
     leader: {},
     logs: [],
     failure: "",
+    findings: NO_FINDINGS,
   }, NOW_MS);
   assert.match(
     text,
@@ -245,4 +246,22 @@ Deno.test("summarizeHealth() mentions waiting clients, as the verdict of proglog
       text: "The node is up, but clients wait for a topic or a transaction",
     },
   );
+});
+
+Deno.test("summarizeHealth() does not deny a leader that proglog status has found", () => {
+  const problem = "is running and leads, but clients reject its certificate";
+  const summarize = (data) =>
+    summarizeHealth({
+      nodes: [{ server: { id: "a" }, isUnreachable: true }],
+      logs: [],
+      failure: "",
+      findings: { data, failure: "" },
+    }, NOW_MS).text;
+  assert.equal(
+    summarize([{ severity: "care", node: "a", problem }]),
+    `a: ${problem}`,
+  );
+  for (const data of [undefined, [], [NO_LEADER]]) {
+    assert.equal(summarize(data), "No leader found; unreachable: a");
+  }
 });

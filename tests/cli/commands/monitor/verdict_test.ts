@@ -33,6 +33,8 @@ import {
 import { create } from "../../../../net/rpc/protobuf.ts";
 
 const NOW_MS = 1_000 * DAY_MS;
+/** An empty result of the server's check, so that only the page's own checks are tested. */
+const NO_FINDINGS = { data: [], failure: "" };
 
 /** Returns the findings and the console's header for nodes a, b and c, of which a leads. */
 function judge(...fields: object[]) {
@@ -45,7 +47,13 @@ function judge(...fields: object[]) {
     });
     return { name, server: { id: name }, role: "voter", status };
   });
-  const cluster = { nodes, leader: "a", logs: [], failure: "" } as never;
+  const cluster = {
+    nodes,
+    leader: "a",
+    logs: [],
+    failure: "",
+    findings: NO_FINDINGS,
+  } as never;
   return {
     cluster,
     findings: findProblems(cluster, NOW_MS),
@@ -158,7 +166,14 @@ function createCluster(...fields: (object | undefined)[]) {
     if (fields[n] === undefined) node.status = undefined;
   }
   const { logs } = nodes[0].status;
-  return { nodes, leader: "a", logs, log: logs[0], failure: "" } as never;
+  return {
+    nodes,
+    leader: "a",
+    logs,
+    log: logs[0],
+    failure: "",
+    findings: NO_FINDINGS,
+  } as never;
 }
 
 const TOLERANCE_CASES: [string, (object | undefined)[], number][] = [
@@ -345,7 +360,10 @@ Deno.test("status does not speak for the voters on the other side of a partition
   assert.match(findings[0].problem, /^no leader found: 1 of 3/);
   assert.match(evaluateHealth(snapshot, []).summary, /; no leader found$/);
   assert.match(
-    summarizeHealth({ nodes, failure: "" } as never, NOW_MS).text,
+    summarizeHealth(
+      { nodes, failure: "", findings: NO_FINDINGS } as never,
+      NOW_MS,
+    ).text,
     /^No leader found/,
   );
 });

@@ -107,6 +107,7 @@ function getRemedy(
         : "Run `proglog backup verify --deep` to list the affected records, then restore the objects, and wait a minute for this report to end. If they are lost, run `proglog repair accept-loss`";
     case "archive":
       return findArchiveRemedy(storage?.backup?.problem) ??
+        findOwnerRemedy(storage) ??
         "The backup resumes automatically when the cause is fixed. Until then, archived records may be unreadable, adding a job with an ID can fail, and waiting jobs and schedules can stall";
     case "archive_access":
       return getAccessRemedy(storage?.archive?.url ?? "");
@@ -130,6 +131,19 @@ function getSpaceRemedy(
   return usedBytes < TRIMMABLE_BYTES_MIN
     ? `Its records take only ${used}, so delete other files from the disk of ${dataDirectory}, or enlarge it`
     : `Its records take ${used}. Delete other files from that disk, or trim: ${trim}`;
+}
+
+/** Returns the remedy if the leader may not access the files of a directory archive. */
+function findOwnerRemedy(
+  storage: GetStatusResponse["storage"],
+): string | undefined {
+  const url = storage?.archive?.url ?? "";
+  const isDenied = /permission denied/i.test(storage?.backup?.error ?? "");
+  return url.startsWith("file://") && isDenied
+    ? `Give the files in ${
+      url.slice("file://".length)
+    } to the agent's user, with \`chown -R\`. A restore or a repair that ran as root may have created them`
+    : undefined;
 }
 
 /** Returns the remedy for a node that cannot use the archive at `url`. */

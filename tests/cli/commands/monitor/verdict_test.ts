@@ -241,6 +241,13 @@ Deno.test("findProblems() reports an outage of the archive once", () => {
   assert.match(findings[0].problem, /timed out \(also failing on b, c\)/);
 });
 
+Deno.test("findProblems() names the owner of the files if the leader may not access them", () => {
+  const archive = { url: "file:///mnt/a" };
+  const backup = { error: 'Cannot list "x/owner/": permission denied' };
+  const { findings } = judge({ storage: { archive, backup } });
+  assert.match(findings[0].remedy, /files in \/mnt\/a to the agent's user/);
+});
+
 Deno.test("summarizeHealth() warns about a stuck queue", () => {
   const nodes = [{ server: { id: "a" } }];
   const cluster = {

@@ -2,15 +2,11 @@
  * Finds the time of a cluster, so that ages and relative times do not depend on the
  * clock of the machine that runs a command.
  */
-import { parseEndpoint } from "../../core/address.ts";
 import { isProglogError } from "../../core/errors.ts";
 import { formatClockHint } from "../../core/text/due_times.ts";
 import type { Age } from "../../core/timing/age.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
-import { isLoopback } from "../../net/auth/loopback.ts";
 import type { JobInfo } from "../../net/client/mod.ts";
-import { getHostName } from "../../net/os/process.ts";
-import { findSourceAddress } from "../../net/os/routes.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { printNotice } from "../terminal/output.ts";
 import { type NodeSnapshot, takeClusterSnapshot } from "./cluster_snapshot.ts";
@@ -38,16 +34,13 @@ export async function readClusterTimeMs(
 
 /**
  * Like `readClusterTimeMs`, for a listing with the ages of the last records. Those ages do
- * not reveal a wrong clock, so it always checks the leader's, and warns of it.
+ * not reveal a wrong clock, so it also warns if the leader has one.
  */
 export async function readListingTimeMs(
-  clientOptions: ClientOptions,
+  options: ClientOptions,
 ): Promise<number> {
-  const timeoutMs = Math.min(clientOptions.timeoutMs, PEER_TIMEOUT_MS);
-  const [skewMs, nodes] = await Promise.all([
-    readClusterSkewMs(clientOptions),
-    tryListNodes({ ...clientOptions, timeoutMs }),
-  ]);
+  const nodes = await readClocks(options, PEER_TIMEOUT_MS);
+  const skewMs = warnOfSkew(getSkewMs(nodes));
   const warning = describeLeaderClock(nodes);
   if (warning !== undefined) printNotice(warning);
   return Date.now() + skewMs;
@@ -58,11 +51,7 @@ export async function readClusterSkewMs(
   options: ClientOptions,
   peerTimeoutMs?: number,
 ): Promise<number> {
-  const skewMs = await measureClusterSkewMs(options, peerTimeoutMs);
-  if (skewMs !== 0) {
-    printNotice(`warning: ${describeLocalSkew(skewMs)}`);
-  }
-  return skewMs;
+  return warnOfSkew(await measureClusterSkewMs(options, peerTimeoutMs));
 }
 
 /**
@@ -70,35 +59,37 @@ export async function readClusterSkewMs(
  * clocks agree within a minute, if the user may not see the status, or if the cluster
  * does not respond in time.
  *
- * @param peerTimeoutMs How long the other nodes get to confirm the clock of a local agent.
+ * @param peerTimeoutMs How long the other nodes get to confirm a clock that agrees with ours.
  */
 export async function measureClusterSkewMs(
-  clientOptions: ClientOptions,
+  options: ClientOptions,
   peerTimeoutMs: number = PEER_TIMEOUT_MS,
 ): Promise<number> {
-  const skewMs = await tryQueryStatus(clientOptions, async (options) => {
-    const status = await withClient(options, (client) => client.status());
-    if (getSkewMs([{ status }]) !== 0) {
-      return getSkewMs((await takeClusterSnapshot(options)).nodes);
-    }
-    // An agent on this machine shares its clock, so only the other nodes can confirm it.
-    const hasPeers = (status.logs[0]?.raft?.replicas.length ?? 0) > 1;
-    if (!hasPeers || !options.addrs.some(isOnThisMachine)) return 0;
-    const timeoutMs = Math.min(options.timeoutMs, peerTimeoutMs);
-    const { nodes } = await takeClusterSnapshot({ ...options, timeoutMs });
-    return getSkewMs(nodes);
-  });
-  return skewMs ?? 0;
+  return getSkewMs(await readClocks(options, peerTimeoutMs));
 }
 
-/** Reports whether an address is one of this machine's, or has its host name in any domain. */
-export function isOnThisMachine(address: string): boolean {
-  const host = parseEndpoint(address)?.host;
-  if (host === undefined) return false;
-  const [label, ownLabel] = [host, getHostName()]
-    .map((name) => name.toLowerCase().split(".")[0]);
-  return label === ownLabel || isLoopback(host) ||
-    findSourceAddress(host) === host;
+/**
+ * Resolves to the nodes with their status, or to none if there is nothing to compare. One
+ * node that agrees with the local clock proves nothing, because both may share a wrong source.
+ */
+async function readClocks(
+  clientOptions: ClientOptions,
+  peerTimeoutMs: number,
+): Promise<readonly NodeSnapshot[]> {
+  const snapshot = await tryQueryStatus(clientOptions, async (options) => {
+    const status = await withClient(options, (client) => client.status());
+    if (getSkewMs([{ status }]) !== 0) return takeClusterSnapshot(options);
+    if ((status.logs[0]?.raft?.replicas.length ?? 0) <= 1) return undefined;
+    const timeoutMs = Math.min(options.timeoutMs, peerTimeoutMs);
+    return takeClusterSnapshot({ ...options, timeoutMs });
+  });
+  return snapshot?.nodes ?? [];
+}
+
+/** Prints a warning unless a skew is 0, and returns it. */
+function warnOfSkew(skewMs: number): number {
+  if (skewMs !== 0) printNotice(`warning: ${describeLocalSkew(skewMs)}`);
+  return skewMs;
 }
 
 /**

@@ -1,6 +1,5 @@
 /** Tests the commands on the machine of a node, whose agent shares their wrong clock. */
 import assert from "node:assert/strict";
-import { isOnThisMachine } from "../../../cli/shared/cluster_time.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
 import { until, Workspace } from "../../e2e/support/process.ts";
 import { TestCluster } from "../support/cluster.ts";
@@ -36,9 +35,3 @@ Deno.test("topics trim counts from the clock of the cluster if the clock of the 
     assert.doesNotMatch(out, /deleted 1 record/);
     assert.match(err, /this machine's clock is 7 d ahead of the cluster's/);
   }, { commands: "process" }));
-
-Deno.test("isOnThisMachine() recognizes the host name of this machine", () => {
-  const [name] = Deno.hostname().split(".");
-  assert.ok(isOnThisMachine(`${name}.example.net:8400`));
-  assert.ok(!isOnThisMachine(`${name}-2.example.net:8400`));
-});

@@ -294,6 +294,7 @@ export type {
   ArchiveAddress,
   ArchiveHold as ArchiveHoldMessage,
   BackupStatus,
+  RestorablePeriod,
   StorageSettings as StorageSettingsMessage,
   StorageStatus,
 } from "../rpc/gen/proglog/v1/storage_pb.ts";

@@ -16,8 +16,8 @@ import {
 } from "../../rpc/gen/proglog/v1/logs_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import type { GroupReplica } from "../replica.ts";
 import type { Call } from "../types.ts";
+import { withLastAppendTime } from "./last_append.ts";
 import { isPermitted, redactLog, VIEW_ACTIONS } from "./log_access.ts";
 import { describeLog, type LogInfo } from "./log_info.ts";
 import { findLogState } from "./live_logs.ts";
@@ -88,7 +88,7 @@ function* readPage(
     yield;
     if (name === undefined) continue;
     const state = findLogState(raftGroup.replica, name);
-    const log = state && toEntry(state);
+    const log = state && toEntry(withLastAppendTime(raftGroup, state));
     if (log === undefined || !isVisible(raftGroup, call, log)) continue;
     if (logs.length === limit || labelCount >= PAGE_LABELS_MAX) {
       return { logs, nextPage: logs.at(-1)?.name ?? "" };
@@ -121,7 +121,7 @@ function* findTopLogs(
     yield;
     if (name === undefined) continue;
     const state = findLogState(raftGroup.replica, name);
-    const log = state && toEntry(state);
+    const log = state && toEntry(withLastAppendTime(raftGroup, state));
     if (log === undefined) continue;
     const key = sortKey(log);
     const lowestRanked = topLogs.length < limit ? undefined : topLogs.at(-1);
@@ -144,7 +144,7 @@ function createEntryMapper(
   const isMatch = (name: string): boolean => name.toLowerCase().includes(text);
   if (!mergePartitions) return (log) => isMatch(log.name) ? log : undefined;
   const merge = createPartitionMerger(
-    raftGroup.replica,
+    raftGroup,
     (name) =>
       name.startsWith(prefix) && isMatch(name) &&
       isVisible(raftGroup, call, { name }),
@@ -166,9 +166,10 @@ function isVisible(
  * `isListed` rejects the name of the topic, its partitions keep their own entries.
  */
 function createPartitionMerger(
-  { logs, topics }: Pick<GroupReplica, "logs" | "topics">,
+  raftGroup: RaftGroup,
   isListed: (topicName: string) => boolean,
 ): (log: LogState) => LogState | undefined {
+  const { logs, topics } = raftGroup.replica;
   const listedTopics = new Map<Topic, boolean>();
   return (log) => {
     const found = topics.findByLog(log.id);
@@ -181,7 +182,7 @@ function createPartitionMerger(
     let appendedMs = 0;
     let { labels } = log;
     for (const id of topic.logIds) {
-      const state = logs.get(id)!;
+      const state = withLastAppendTime(raftGroup, logs.get(id)!);
       total.startOffset += state.startOffset;
       total.nextOffset += state.nextOffset;
       total.sizeBytes += state.sizeBytes;

@@ -32,6 +32,7 @@ import { type PlanReport, planReport } from "../plan_report.ts";
 import { executeCommand } from "../replica.ts";
 import { findTopicEffect, type TopicEffect } from "./extend_retention.ts";
 import type { Call } from "../types.ts";
+import { withLastAppendTime } from "./last_append.ts";
 import {
   describeLog,
   type LogInfo,
@@ -300,7 +301,9 @@ function requireLog(
 
 function describeById(raftGroup: RaftGroup, id: LogId): LogInfo {
   const log = raftGroup.replica.logs.get(id);
-  if (log !== undefined) return describeLog(raftGroup.replica, log);
+  if (log !== undefined) {
+    return describeLog(raftGroup.replica, withLastAppendTime(raftGroup, log));
+  }
   throw new ProglogError(
     "not_found",
     "The topic was deleted during the request",

@@ -7,6 +7,7 @@ import type { Steps } from "../../../core/timing/steps.ts";
 import type * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { sumHiddenBytes } from "../logs/hidden_space.ts";
+import { withLastAppendTime } from "../logs/last_append.ts";
 import { isPermitted, redactTopic, VIEW_ACTIONS } from "../logs/log_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
@@ -85,8 +86,10 @@ export function inspectTopic(
   };
 }
 
-function partitionLogs({ replica }: RaftGroup, topic: Topic): LogState[] {
-  return topic.logIds.map((id) => replica.logs.get(id)!);
+function partitionLogs(raftGroup: RaftGroup, topic: Topic): LogState[] {
+  return topic.logIds.map((id) =>
+    withLastAppendTime(raftGroup, raftGroup.replica.logs.get(id)!)
+  );
 }
 
 function sumPartitions(

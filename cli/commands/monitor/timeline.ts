@@ -39,13 +39,14 @@ export async function readTimeline(
   const eventsPerNode = await Promise.all(snapshot.nodes.map(async (node) => {
     const { name, status } = node;
     if (status === undefined) return [];
-    startedMs.set(name, Date.now() + aheadMs - Number(status.uptimeMs));
-    const sentMs = Date.now();
-    const response = await queryNode(
-      options,
-      node,
-      (client) => client.events(),
-    );
+    let sentMs = Date.now();
+    startedMs.set(name, sentMs + aheadMs - Number(status.uptimeMs));
+    const response = await queryNode(options, node, (client, { uptimeMs }) => {
+      // The snapshot is as old as the wait for an unreachable node, so its uptime is too low.
+      sentMs = Date.now();
+      startedMs.set(name, sentMs + aheadMs - Number(uptimeMs));
+      return client.events();
+    });
     if (response === undefined) return [];
     const skewMs = Number(response.nowMs) - (sentMs + Date.now()) / 2 - aheadMs;
     return response.events.map((event) => ({

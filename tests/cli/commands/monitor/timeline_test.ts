@@ -3,8 +3,11 @@
 import assert from "node:assert/strict";
 import { describeCoverage } from "../../../../cli/commands/monitor/explain.ts";
 import {
+  readTimeline,
   replaceIdsWithNames,
 } from "../../../../cli/commands/monitor/timeline.ts";
+import { takeClusterSnapshot } from "../../../../cli/shared/cluster_snapshot.ts";
+import { TestCluster } from "../../support/cluster.ts";
 
 Deno.test("replaceIdsWithNames() replaces node IDs with names, except in ID fields", () => {
   const fields = { leader: "3f78", leader_id: "3f78", term: 2, peer: "x" };
@@ -41,4 +44,16 @@ Deno.test("describeCoverage() names the nodes whose requests may be missing", ()
     describe(["a", "b", "c"], -1),
     /^this history reaches back only to .*of c reach back only to/,
   );
+});
+
+Deno.test("readTimeline() dates the start of a process independently of the age of the snapshot", async () => {
+  await using cluster = await TestCluster.start();
+  const options = { addrs: [cluster.address], timeoutMs: 10_000 };
+  const snapshot = await takeClusterSnapshot(options);
+  const [{ name, status }] = snapshot.nodes;
+  const startedMs = Number(status.nowMs - status.uptimeMs);
+  // This is the uptime that a snapshot from 30 s earlier would have.
+  status.uptimeMs -= 30_000n;
+  const timeline = await readTimeline(snapshot, options);
+  assert.ok(timeline.startedMs.get(name) < startedMs + 15_000);
 });

@@ -174,7 +174,7 @@ async function checkClocks(
 ): Promise<Diagnosis[]> {
   const wrongClocks = findWrongClocks(nodes, Date.now());
   const skews = await Promise.all(
-    nodes.filter((node) => !wrongClocks.has(node)).map((node) =>
+    nodes.filter((node) => node.status && !wrongClocks.has(node)).map((node) =>
       queryNode(options, node, async (client) => {
         const sentMs = Date.now();
         const { nowMs } = await client.events();

@@ -231,7 +231,7 @@ async function checkCluster(
       ...listKafkaNotices(snapshot.nodes),
       ...await listAccessNotices(snapshot, options),
     ].map((observation) => ({ observation, isNotice: true }));
-    const grpcDiagnoses = await checkStockGrpcClient(options);
+    const grpcDiagnoses = await checkStockGrpcClient(options, snapshot);
     const incidentScope =
       findings.length > 0 || hasWaitingClients(snapshot.nodes)
         ? "all"

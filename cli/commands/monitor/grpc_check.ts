@@ -16,6 +16,7 @@ import { getEnv } from "../../../net/os/process.ts";
 import { TlsClient } from "../../../net/transport/tls_client.ts";
 import { PROTOCOL_GRPC } from "../../../net/transport/types.ts";
 import type { ClientOptions } from "../../options/options.ts";
+import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { Diagnosis } from "./diagnoses.ts";
 import { type Endpoint, requireEndpoint } from "../../../core/address.ts";
@@ -45,10 +46,14 @@ type ProxyMode = "default" | "direct";
  */
 export async function checkStockGrpcClient(
   options: ClientOptions,
+  { nodes }: Pick<ClusterSnapshot, "nodes">,
 ): Promise<Diagnosis[]> {
   const timeoutMs = Math.min(options.timeoutMs, PROBE_TIMEOUT_MS);
+  const silent = new Set(
+    nodes.filter(({ status }) => status === undefined).map((it) => it.address),
+  );
   const diagnoses = await Promise.all(
-    options.addrs.map((address) =>
+    options.addrs.filter((address) => !silent.has(address)).map((address) =>
       checkAddress(address, { ...options, timeoutMs })
     ),
   );

@@ -102,12 +102,15 @@ function toNotice(
   const alternative = aheadMs < 0 && startMs === -Infinity
     ? ", or its machine was suspended"
     : "";
+  const stepBackRemedy = aheadMs > 0
+    ? "If it has led ever since, jobs that became ready early still run early, until you run `proglog cluster transfer-leader`. "
+    : "";
   return {
     observation: `${name}: it may have led while its clock was ${
       formatSkew(aheadMs)
     } its current setting, until ${age} ago${alternative}. Delayed jobs and retries may have started early or late, and schedules may have skipped occurrences or run them early`,
     remedy:
-      "See the steps with `proglog doctor history`, and check the runs with `proglog queues schedule TOPIC` and `proglog queues jobs TOPIC --state done`",
+      `${stepBackRemedy}See the steps with \`proglog doctor history\`, and check the runs with \`proglog queues schedule TOPIC\` and \`proglog queues jobs TOPIC --state done\``,
     isNotice: true,
   };
 }

@@ -78,7 +78,8 @@ export function findQueueProblems(info: NamedQueue): QueueFinding[] {
       }\``,
     );
   }
-  if ((workers === 0 || info.isPaused) && info.retentionHeldMs > 0) {
+  const hasNoWorkers = workers === 0 && !info.hasAbsentWorkers;
+  if ((hasNoWorkers || info.isPaused) && info.retentionHeldMs > 0) {
     const heldDuration = formatDuration(info.retentionHeldMs);
     addFinding(
       "holds_retention",
@@ -128,7 +129,7 @@ export function findQueueProblems(info: NamedQueue): QueueFinding[] {
         describeOldestJob(info)
       }`,
       workers === 0
-        ? "Start a worker"
+        ? hasNoWorkers ? "Start a worker" : "Start a worker if none reconnects"
         : oldest.attempts > 0
         ? `See its failure and its next attempt with ${showCommand}`
         : `Inspect it with ${showCommand}; ${
@@ -172,11 +173,17 @@ function formatOldAge(age: Age): string | undefined {
     : undefined;
 }
 
-function describeOldestJob({ oldest, workers }: QueueInfo): string {
+function describeOldestJob(
+  { oldest, workers, hasAbsentWorkers }: QueueInfo,
+): string {
   if (oldest?.worker !== undefined) {
     return ` and is running on ${oldest.worker}`;
   }
-  if (workers === 0) return ", and no worker is connected";
+  if (workers === 0) {
+    return hasAbsentWorkers
+      ? ", and its workers have not reconnected to the leader"
+      : ", and no worker is connected";
+  }
   return oldest?.attempts
     ? ` and has failed ${formatCount(oldest.attempts, "time")}`
     : "";

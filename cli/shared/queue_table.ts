@@ -121,11 +121,20 @@ function getRestriction(
 }
 
 function toStateCells(info: QueueInfo): string[] {
-  const { open, running, failed, workers } = info;
+  const { open, failed } = info;
+  const running = `${info.running}${isRunningPartial(info) ? "+" : ""}`;
+  const workers = `${info.workers}${info.hasAbsentWorkers ? "+" : ""}`;
   const delayed = `${info.delayed}${info.isDelayedPartial ? "+" : ""}`;
   const dead = info.deadLetters ?? info.dead;
   const counts = [open, running, delayed, failed, dead, workers].map(String);
   return [...counts, formatOldestJob(info), formatLimits(info)];
+}
+
+/** Reports whether a queue may have more running jobs than its leader knows of. */
+function isRunningPartial(
+  { hasAbsentWorkers, open, running }: QueueInfo,
+): boolean {
+  return hasAbsentWorkers === true && open > running;
 }
 
 function formatLimits({ limits = {} }: QueueInfo): string {
@@ -171,6 +180,7 @@ export function formatWorkerCount(
     info.log === log && info.queue === cursor
   );
   if (queueInfo === undefined) return undefined;
+  if (queueInfo.hasAbsentWorkers) return `${queueInfo.workers}+ workers`;
   return queueInfo.workers === 1 ? "1 worker" : `${queueInfo.workers} workers`;
 }
 
@@ -183,8 +193,10 @@ export function queueToJson({ oldest, ...info }: QueueInfo) {
     retry_ms: info.retryMs,
     by_key: info.byKey,
     workers: info.workers,
+    ...info.hasAbsentWorkers && { workers_partial: true },
     open: info.open,
     running: info.running,
+    ...isRunningPartial({ ...info, oldest }) && { running_partial: true },
     failed: info.failed,
     dead: info.dead,
     delayed: info.delayed,

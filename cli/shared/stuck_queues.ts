@@ -25,6 +25,7 @@ export interface QueueSample {
   readonly place?: Partition;
   readonly queue: string;
   readonly workers: number;
+  readonly hasAbsentWorkers?: boolean;
   readonly running: number;
   readonly delayed: number;
   readonly failed: number;
@@ -79,6 +80,7 @@ function findIdleQueues(queues: readonly QueueSample[]): QueueSample[] {
 function isHeldBack(queue: QueueSample): boolean {
   const mayWaitForKey = queue.byKey && queue.delayed + queue.failed > 0;
   return queue.isPaused || queue.isAtLimit || mayWaitForKey ||
+    queue.hasAbsentWorkers === true ||
     Boolean(queue.isThrottled || queue.stallReason || queue.unwrittenLetters);
 }
 

@@ -174,6 +174,11 @@ export interface QueuePauseResult {
   readonly changed: number;
   /** The number of their jobs that workers hold. */
   readonly running: number;
+  /**
+   * Set if a worker has not reconnected since an election, and may still be running jobs.
+   * `running` is then a lower bound.
+   */
+  readonly hasAbsentWorkers?: true;
 }
 
 const TARGET_CHECKS = {
@@ -608,11 +613,17 @@ export class Queues {
       isWrite: true,
       selectors: ["log", "topic"],
     });
-    const { queues, changed, running } = await this.#callLeader(
-      QueueService.method[`${action}Queue`],
-      { log, topic, queue },
-    );
-    return { queues, changed, running };
+    const { queues, changed, running, hasAbsentWorkers } = await this
+      .#callLeader(
+        QueueService.method[`${action}Queue`],
+        { log, topic, queue },
+      );
+    return {
+      queues,
+      changed,
+      running,
+      ...(hasAbsentWorkers && { hasAbsentWorkers }),
+    };
   }
 
   async #changeJobs(
@@ -747,6 +758,7 @@ function toQueueInfo(queue: Queue): QueueInfo {
   return {
     ...{ log, queue: name, attemptsMax, retryMs, byKey },
     ...{ workers, running, failed },
+    ...(queue.hasAbsentWorkers && { hasAbsentWorkers: true }),
     open: Number(queue.open),
     dead: Number(queue.dead),
     delayed: queue.delayed,

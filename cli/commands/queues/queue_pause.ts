@@ -56,17 +56,24 @@ function definePauseCommand(action: Action, summary: string): AnyCommand {
         const title = isWholeTopic
           ? describeTopicQueue(selection.name, queue)
           : describeNamedQueue(info);
-        return printEscaped(formatResult(action, title, result));
+        return printEscaped(formatPauseResult(action, title, result));
       }
-      printJson({ ...target, paused: action === "pause", ...result });
+      const { hasAbsentWorkers, ...counts } = result;
+      printJson({
+        ...target,
+        paused: action === "pause",
+        ...counts,
+        ...hasAbsentWorkers && { running_partial: true },
+      });
     });
   });
 }
 
-function formatResult(
+/** Formats the result of a pause or a resumption. */
+export function formatPauseResult(
   action: Action,
   title: string,
-  { queues, changed, running }: QueuePauseResult,
+  { queues, changed, running, hasAbsentWorkers }: QueuePauseResult,
 ): string {
   const subject = queues > 1 ? `${title} (${queues} partitions)` : title;
   if (action === "resume") {
@@ -75,7 +82,10 @@ function formatResult(
   const outcome = changed > 0
     ? `paused ${subject}`
     : `${subject} is already paused`;
-  return running === 0
-    ? outcome
-    : `${outcome}; ${formatCount(running, "job")} still running`;
+  return [
+    outcome,
+    running > 0 && `${formatCount(running, "job")} still running`,
+    hasAbsentWorkers &&
+    "workers that have not reconnected to the leader may still be running jobs",
+  ].filter(Boolean).join("; ");
 }

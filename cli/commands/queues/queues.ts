@@ -105,6 +105,8 @@ export function queuesCommand(): AnyCommand {
 
 const PARTIAL_COUNT_NOTE =
   "+: at least this many; `proglog queues jobs TOPIC --state delayed` lists all delayed jobs";
+const ABSENT_WORKERS_NOTE =
+  "+ in RUNNING or WORKERS: at least this many; workers that have not reconnected to the leader may still be running jobs";
 
 function listCommand(): AnyCommand {
   const command = defineCommand("list", {
@@ -141,6 +143,9 @@ function listCommand(): AnyCommand {
       const notices = queues.flatMap(findQueueProblems)
         .filter(({ kind }) => kind !== "dead_letters" && kind !== "old_job")
         .map(({ title, problem }) => ({ text: `${title}: ${problem}` }));
+      if (queues.some(({ hasAbsentWorkers }) => hasAbsentWorkers)) {
+        notices.unshift({ text: ABSENT_WORKERS_NOTE });
+      }
       if (queues.some(({ isDelayedPartial }) => isDelayedPartial)) {
         notices.unshift({ text: PARTIAL_COUNT_NOTE });
       }

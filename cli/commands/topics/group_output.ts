@@ -57,8 +57,8 @@ export function formatGroupTable(
       formatName(group),
       formatKind(group),
       formatTopicNames(group),
-      formatMembership(group, group.pauseState ?? group.state),
-      formatMembership(group, `${group.memberCount}`),
+      formatMembership(group, formatState(group)),
+      formatMembership(group, formatMemberCount(group)),
       hasNoVisibleTopic(group)
         ? "unknown"
         : `${formatLag(group.lag)}${countUncommitted(group) > 0 ? "+" : ""}`,
@@ -107,6 +107,16 @@ function formatMembership(
     : value;
 }
 
+/** Returns the state of a reader. A queue is not known to be empty while workers are absent. */
+function formatState({ state, pauseState, hasAbsentWorkers }: Reader): string {
+  return pauseState ??
+    (hasAbsentWorkers && state === "Empty" ? "unknown" : state);
+}
+
+function formatMemberCount({ memberCount, hasAbsentWorkers }: Reader): string {
+  return hasAbsentWorkers ? "unknown" : `${memberCount}`;
+}
+
 /** Reports whether a group has members, but no assignment or offset that the caller may see. */
 function hasNoVisibleTopic({ memberCount, topics }: GroupInfo): boolean {
   return memberCount > 0 && topics.length === 0;
@@ -119,7 +129,7 @@ function countUncommitted({ topics }: GroupInfo): number {
 /** Formats the state, the members and the partitions of a group. */
 export function formatGroupDetails(group: Reader, view: View): string[] {
   const { protocol, owner, lag } = group;
-  const state = group.pauseState ?? group.state;
+  const state = formatState(group);
   const summary = formatEscapedTable([
     [formatKind(group), formatName(group)],
     [
@@ -130,7 +140,7 @@ export function formatGroupDetails(group: Reader, view: View): string[] {
       ),
     ],
     ...group.type === "consumer" ? [["type", group.type]] : [],
-    ["members", formatMembership(group, `${group.memberCount}`)],
+    ["members", formatMembership(group, formatMemberCount(group))],
     ["lag", formatTotalLag(group)],
     ...lag.withheldRecords
       ? [[

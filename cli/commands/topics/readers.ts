@@ -34,6 +34,8 @@ import { toCursorName } from "../../../net/group_cursor_names.ts";
 export interface Reader extends GroupInfo {
   /** The kind of reader. It is absent for a group. */
   readonly kind?: "cursor" | "queue";
+  /** Set if a worker of a queue has not reconnected since an election, so `memberCount` omits it. */
+  readonly hasAbsentWorkers?: true;
 }
 
 /** The conditions that select readers. */
@@ -162,6 +164,8 @@ function toReader(cursors: readonly PlacedCursor[]): Reader {
     protocolType: "",
     protocol: "",
     memberCount,
+    ...cursors.some((it) => it.queue?.hasAbsentWorkers) &&
+      { hasAbsentWorkers: true },
     activeMs: Math.max(...cursors.map((it) => it.committedMs ?? 0)) ||
       undefined,
     lag,

@@ -10,7 +10,7 @@ import {
   type QueueSample,
 } from "../../shared/stuck_queues.ts";
 import { call, CallError } from "./api.ts";
-import { compareNames, formatCount } from "./format.ts";
+import { compareNames, formatCount, pluralize } from "./format.ts";
 import type { Queue } from "./messages.ts";
 import { type PartitionResolver, useResolver } from "./partitions.ts";
 import { type PollState, usePolling } from "./polling.ts";
@@ -103,14 +103,25 @@ export function countDeadJobs({ deadLetters, dead }: Queue): number {
 
 /**
  * Formats the number of jobs in a tab. A "+" marks a lower bound: the leader counts only
- * the delayed jobs that it has scanned.
+ * the delayed jobs that it has scanned, and the running jobs of connected workers.
  */
 export function formatJobCount(queue: Queue, tab: Tab): string {
   if (tab === "done") return "Recent";
   const count = countJobs(queue, tab);
-  const isPartial = tab === "delayed" && !queue.isDelayedExact &&
-    Number(queue.open) > count;
+  const mayBePartial = (tab === "delayed" && !queue.isDelayedExact) ||
+    (tab === "running" && queue.hasAbsentWorkers);
+  const isPartial = mayBePartial && Number(queue.open) > count;
   return `${formatCount(count)}${isPartial ? "+" : ""}`;
+}
+
+/** Describes the workers of a queue, such as "2 workers". */
+export function describeWorkers({ workers, hasAbsentWorkers }: Queue): string {
+  if (workers === 0) {
+    return hasAbsentWorkers ? "waiting for workers to reconnect" : "no workers";
+  }
+  return `${hasAbsentWorkers ? "at least " : ""}${
+    pluralize(workers, "worker")
+  }`;
 }
 
 /** Returns the number of jobs in a tab. That of finished jobs is unknown, and counts as 0. */
@@ -165,6 +176,7 @@ export function mergeQueues(queues: readonly Queue[]): QueueRow[] {
       ...findOldest(set),
       // A worker of a topic is counted in each partition.
       workers: Math.max(...set.map(({ workers }) => workers)),
+      hasAbsentWorkers: set.some(({ hasAbsentWorkers }) => hasAbsentWorkers),
       open: `${sum(({ open }) => Number(open))}`,
       running: sum(({ running }) => running),
       delayed: sum(({ delayed }) => delayed),

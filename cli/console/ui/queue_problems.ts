@@ -47,7 +47,7 @@ export interface Problem {
 
 /** Returns the current problems of a queue. */
 export function findProblems(queue: Queue): Problem[] {
-  const { workers, oldestOffset, isPaused } = queue;
+  const { workers, hasAbsentWorkers, oldestOffset, isPaused } = queue;
   const deadCount = countDeadJobs(queue);
   const deletedCount = Number(queue.deleted);
   const heldMs = Number(queue.retentionHeldMs);
@@ -88,11 +88,13 @@ export function findProblems(queue: Queue): Problem[] {
         }`
         : `has a job that has been open for ${age ?? "an unknown time"}`,
       remedy: workers === 0
-        ? "No worker is connected. Start one."
+        ? hasAbsentWorkers
+          ? "Its workers have not reconnected to the leader. Start one if none does."
+          : "No worker is connected. Start one."
         : "Inspect the job, or add workers if there is a backlog.",
       target: queue.mayOldestBeDelayed ? "open" : Number(oldestOffset),
     },
-    (isPaused || workers === 0) && heldMs > 0 && {
+    (isPaused || (workers === 0 && !hasAbsentWorkers)) && heldMs > 0 && {
       kind: "holds_retention",
       text: `${
         isPaused ? "is paused" : "has no workers"

@@ -17,6 +17,7 @@ import {
   countDeadJobs,
   describeQueuePartition,
   describeWholeQueue,
+  describeWorkers,
   formatJobCount,
   formatJobLink,
   formatPartitionSuffix,
@@ -205,11 +206,11 @@ function renderPauseNotice(partitions: readonly Queue[]) {
 }
 
 function renderSummary(queue: Queue, partitions: readonly Queue[]) {
-  const { topic, workers, attemptsMax, retryMs, byKey } = queue;
+  const { topic, attemptsMax, retryMs, byKey } = queue;
   const { rateMax, rateWindowMs, runningMax, resultTtlMs } = queue.limits ?? {};
   const oldestJob = renderOldestDueJob(partitions);
   const settings = [
-    workers === 0 ? "no workers" : pluralize(workers, "worker"),
+    describeWorkers(queue),
     `up to ${pluralize(attemptsMax, "attempt")}`,
     attemptsMax > 1 && `first retry after ${formatDuration(retryMs)}`,
     byKey && "ordered by key",

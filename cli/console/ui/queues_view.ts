@@ -20,6 +20,7 @@ import {
 import type { Queue } from "./messages.ts";
 import {
   countJobs,
+  describeWorkers,
   findOldest,
   formatJobCount,
   formatPartitionSuffix,
@@ -106,7 +107,11 @@ const COLUMNS: readonly Column<QueueRow>[] = [
   [
     "Workers",
     "number wide",
-    ({ queue }) => renderWorkers(queue, formatCount(queue.workers)),
+    ({ queue }) =>
+      renderWorkers(
+        queue,
+        `${formatCount(queue.workers)}${queue.hasAbsentWorkers ? "+" : ""}`,
+      ),
   ],
   ["Open", "number", (row) => renderCountLink(row, "open")],
   ["Running", "number wide", (row) => renderCountLink(row, "running")],
@@ -129,8 +134,7 @@ function formatRowLink({ partitions }: QueueRow, tab: Tab): string {
 }
 
 function renderName(row: QueueRow) {
-  const { workers } = row.queue;
-  const text = workers === 0 ? "no workers" : pluralize(workers, "worker");
+  const text = describeWorkers(row.queue);
   const title = formatTitle(row.queue);
   const link = formatRowLink(row, "open");
   return html`

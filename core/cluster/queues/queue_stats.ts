@@ -8,6 +8,11 @@ export interface QueueStats {
   /** The number of connected workers. */
   readonly workers: number;
   /**
+   * Set if a worker has not reconnected since an election, and may still be running jobs.
+   * `workers` and `running` are then lower bounds.
+   */
+  readonly hasAbsentWorkers?: true;
+  /**
    * The number of open jobs, that is, jobs that have neither succeeded nor been
    * moved to the dead-letter log.
    */

@@ -271,6 +271,11 @@ export class LeaderQueue {
     return this.#leases.size - proxyCount + this.transient.size;
   }
 
+  /** Whether a worker of an earlier leader has not reconnected, and may still have its lease. */
+  get hasAbsentWorkers(): boolean {
+    return this.#takeover.hasAbsentWorkers;
+  }
+
   /** The name of a worker of an earlier leader for which the held jobs wait, if any. */
   get absentWorker(): string | undefined {
     return this.#takeover.absentWorker;

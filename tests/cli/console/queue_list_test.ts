@@ -12,6 +12,7 @@ import {
 Deno.test("mergeQueues() adds up the jobs of a topic and keeps the oldest", () => {
   const counts = {
     workers: 2,
+    hasAbsentWorkers: false,
     open: "5",
     running: 1,
     delayed: 2,
@@ -27,6 +28,7 @@ Deno.test("mergeQueues() adds up the jobs of a topic and keeps the oldest", () =
   const rows = mergeQueues([partitions[0], other, partitions[1]]);
   const totals = {
     workers: 2,
+    hasAbsentWorkers: false,
     open: "10",
     running: 2,
     delayed: 4,

@@ -89,6 +89,11 @@ export class Takeover {
     return this.#absent.size === 0;
   }
 
+  /** Whether a worker has neither reconnected nor been expired by `poll`. */
+  get hasAbsentWorkers(): boolean {
+    return this.#absent.keys().some((name) => !this.#options.hasWorker(name));
+  }
+
   /** The name of a worker that may be running the inherited jobs, if any. */
   get absentWorker(): string | undefined {
     const name = this.#absent.keys().next().value;

@@ -20,6 +20,7 @@ import type { RaftGroup } from "../../raft_group.ts";
 import { executeChange } from "../../requests/level_raise.ts";
 import type { Call } from "../../types.ts";
 import { requireTopic } from "../../logs/live_topics.ts";
+import { hasAbsentWorkers } from "../stats/queue_stats.ts";
 
 type Request = Plain<PauseQueueRequest> & Pick<PauseCommand, "kind">;
 
@@ -43,12 +44,20 @@ export async function pauseOrResumeQueue(
     await executeChange({ replica, call }, encodePauseCommand(command));
   }
   let running = 0;
+  let isAnyAbsent = false;
   for (const ref of pauses.select(command)) {
     const queue = consumers.queues.get(ref);
     queue?.pauseChanged();
     running += queue?.listRunningJobs().length ?? 0;
+    const state = replica.queues.get(ref);
+    isAnyAbsent ||= state !== undefined && hasAbsentWorkers(state, queue);
   }
-  return { queues: selected.length, changed, running };
+  return {
+    queues: selected.length,
+    changed,
+    running,
+    hasAbsentWorkers: isAnyAbsent,
+  };
 }
 
 function resolveCommand(

@@ -116,7 +116,8 @@ export function countJobs(
   const isPartial = !queue?.isScanned ||
     storedDelayedCount < store.summary.delayed;
   return {
-    workers: queue?.workerCount ?? state.workers.size,
+    workers: queue?.workerCount ?? 0,
+    ...(hasAbsentWorkers(state, queue) && { hasAbsentWorkers: true }),
     open,
     running: running.length,
     failed: store.summary.retrying +
@@ -134,6 +135,17 @@ export function countJobs(
       unwrittenLetters: { count: state.dead.length, reason: queue.letterError },
     }),
   };
+}
+
+/**
+ * Reports whether a registered worker has not reconnected to this leader. No worker is
+ * connected to a queue that the leader has not opened.
+ */
+export function hasAbsentWorkers(
+  state: QueueState,
+  queue: LeaderQueue | undefined,
+): boolean {
+  return queue?.hasAbsentWorkers ?? state.workers.size > 0;
 }
 
 /** Returns a lower bound on the number of offsets without a record, from `from` on. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../../core/errors.ts";
 import { computeQueueStats } from "../../../../../net/service/queues/stats/queue_stats.ts";
-import { DAY_MS, type Fixture, testQueue } from "../queue_fixture.ts";
+import { DAY_MS, type Fixture, LEASE_MS, testQueue } from "../queue_fixture.ts";
 
 /** Returns the oldest job as seen by a leader that has not opened the queue. */
 function findOldest(
@@ -125,3 +125,29 @@ testQueue(
     }
   },
 );
+
+for (const outcome of ["reconnects", "loses its lease"]) {
+  testQueue(
+    `computeQueueStats() reports a worker of an earlier leader as absent until it ${outcome}`,
+    async (f) => {
+      await f.add(1);
+      await f.join("a");
+      await f.time.run(100);
+      assert.deepEqual([f.stats.running, f.stats.hasAbsentWorkers], [
+        1,
+        undefined,
+      ]);
+      f.lead();
+      for (const queue of [f.queue, undefined]) {
+        const { workers, running, hasAbsentWorkers } = computeQueueStats({
+          ...{ replica: f.group, state: f.state, log: f.log, queue },
+          nowMs: f.time.wallMs(),
+        });
+        assert.deepEqual([workers, running, hasAbsentWorkers], [0, 0, true]);
+      }
+      if (outcome === "reconnects") await f.join("a");
+      else await f.time.run(2 * LEASE_MS);
+      assert.equal(f.stats.hasAbsentWorkers, undefined);
+    },
+  );
+}

@@ -13,7 +13,8 @@ import {
 } from "../../shared/wrong_clocks.ts";
 import type { Finding } from "./findings.ts";
 import type { PollState } from "./polling.ts";
-import type { LogStatus, NodeStatus } from "./messages.ts";
+import type { LogStatus, NodeStatus, Queue } from "./messages.ts";
+import { findProblems } from "./queue_problems.ts";
 import { formatTolerance, pluralize } from "./format.ts";
 import {
   describeBlockedElection,
@@ -52,6 +53,8 @@ interface ClusterState {
   readonly findings?: PollState<readonly Finding[]>;
   /** A description of each queue that assigns no job. */
   readonly stuckQueues?: readonly string[];
+  /** The queues of all partitions. By default, there are none. */
+  readonly queues?: PollState<readonly Queue[]>;
 }
 
 /** A statement about the cluster's health, and its CSS class. */
@@ -158,7 +161,25 @@ export function summarizeHealth(
     const text = `${upText}, but clients wait for a topic or a transaction`;
     return { kind: "warn", text };
   }
-  return { kind: "good", text: `${upText}; ${tolerance}` };
+  return summarizeQueues(cluster, upText) ??
+    { kind: "good", text: `${upText}; ${tolerance}` };
+}
+
+/** Says that a queue needs attention, or why that is unknown. Returns undefined if none does. */
+function summarizeQueues(
+  { queues: { data, failure } = { data: [], failure: "" } }: ClusterState,
+  upText: string,
+): Health | undefined {
+  if (failure !== "") {
+    return { kind: "warn", text: `Cannot check the queues. ${failure}` };
+  }
+  if (data === undefined) return { kind: "", text: "Checking the queues…" };
+  // The count of deleted jobs never falls, so `proglog status` ignores it too.
+  const needsAttention = data.flatMap(findProblems)
+    .some(({ kind }) => kind !== "deleted_jobs");
+  return needsAttention
+    ? { kind: "warn", text: `${upText}, but a queue needs attention` }
+    : undefined;
 }
 
 /** Describes the first finding, or why they are unknown. Returns undefined if there are none. */

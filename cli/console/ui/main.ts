@@ -17,7 +17,7 @@ import { parseRoute, type Route } from "./links.ts";
 import { LogView } from "./log_view.ts";
 import { type OverviewProps, OverviewView } from "./overview_view.ts";
 import { isLeaderClockWrong, renderClockNotices } from "./problems.ts";
-import { useStuckQueues } from "./queue_list.ts";
+import { useQueueCheck } from "./queue_list.ts";
 import { QueueView } from "./queue_view.ts";
 import { QueuesView } from "./queues_view.ts";
 import { TopicView } from "./topic_view.ts";
@@ -55,12 +55,12 @@ function App() {
     return () => removeEventListener("hashchange", handleHashChange);
   }, []);
   const currentView = PARENT_VIEWS[route.view] ?? route.view;
-  const idleQueues = useStuckQueues(cluster.leader?.nodeName);
+  const { queues, stuck } = useQueueCheck(cluster.leader?.nodeName);
   // A wrong clock makes new jobs look old.
-  const stuckQueues = isLeaderClockWrong(cluster) ? [] : idleQueues;
+  const stuckQueues = isLeaderClockWrong(cluster) ? [] : stuck;
   const findings = useFindings(cluster);
   const { kind, text } = summarizeHealth(
-    { ...cluster, findings, stuckQueues },
+    { ...cluster, findings, stuckQueues, queues },
     Date.now(),
   );
   return html`

@@ -16,7 +16,7 @@ import { type PartitionResolver, useResolver } from "./partitions.ts";
 import { type PollState, usePolling } from "./polling.ts";
 
 const POLL_INTERVAL_MS = 3_000;
-const STUCK_POLL_INTERVAL_MS = 15_000;
+const CHECK_INTERVAL_MS = 15_000;
 
 /** The tabs of a queue's page. */
 export type Tab = "open" | "running" | "delayed" | "failed" | "dead" | "done";
@@ -30,17 +30,30 @@ export function useQueues(reloadKey?: unknown): PollState<readonly Queue[]> {
   return usePolling(() => listQueues(resolver), POLL_INTERVAL_MS, [reloadKey]);
 }
 
-/** Returns a description of each stuck queue. It polls only while there is a leader. */
-export function useStuckQueues(leader: string | undefined): readonly string[] {
+/** The result of a check of all queues. */
+export interface QueueCheck {
+  readonly queues: PollState<readonly Queue[]>;
+  /** A description of each queue that assigns no job. */
+  readonly stuck: readonly string[];
+}
+
+/** Checks all queues for the page header. It polls only while there is a leader. */
+export function useQueueCheck(leader: string | undefined): QueueCheck {
   const resolver = useResolver();
-  const list = async (): Promise<QueueSample[]> =>
-    leader === undefined ? [] : (await listQueues(resolver)).map(toSample);
-  const load = async (): Promise<string[]> =>
-    findStuckQueues(await list(), list);
-  const { data = [], failure } = usePolling(load, STUCK_POLL_INTERVAL_MS, [
-    leader,
-  ]);
-  return failure === "" ? data : [];
+  const load = async () => {
+    if (leader === undefined) return undefined;
+    const queues = await listQueues(resolver);
+    const stuck = await findStuckQueues(
+      queues.map(toSample),
+      async () => (await listQueues(resolver)).map(toSample),
+    );
+    return { queues, stuck };
+  };
+  const { data, failure } = usePolling(load, CHECK_INTERVAL_MS, [leader]);
+  return {
+    queues: { data: data?.queues, failure },
+    stuck: failure === "" ? data?.stuck ?? [] : [],
+  };
 }
 
 function toSample(queue: Queue): QueueSample {

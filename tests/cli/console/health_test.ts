@@ -265,3 +265,23 @@ Deno.test("summarizeHealth() does not deny a leader that proglog status has foun
     assert.equal(summarize(data), "No leader found; unreachable: a");
   }
 });
+
+Deno.test("summarizeHealth() is good only if no queue needs attention", () => {
+  const summarize = (data: object[] | undefined, failure = "") =>
+    summarizeHealth({
+      nodes: [{ server: { id: "a" }, status: toJson(createStatus()) }],
+      leader: {},
+      logs: [],
+      failure: "",
+      findings: NO_FINDINGS,
+      queues: { data, failure },
+    }, NOW_MS);
+  const queue = { workers: 1, deadLetters: "0", deleted: "0" };
+  assert.equal(summarize([queue, { ...queue, deleted: "3" }]).kind, "good");
+  assert.deepEqual(summarize([queue, { ...queue, deadLetters: "1" }]), {
+    kind: "warn",
+    text: "The node is up, but a queue needs attention",
+  });
+  assert.equal(summarize([queue], "Timed out").kind, "warn");
+  assert.equal(summarize(undefined).kind, "");
+});

@@ -3,6 +3,7 @@ import type { Plan } from "../../../net/client/mod.ts";
 import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
 import { hasFullDisk, isDrained } from "../../shared/node_problems.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
+import { findLowerLimits } from "../monitor/retention_notices.ts";
 
 /** The flaw that each failed readiness check of certificates shows. */
 const CERTIFICATE_FLAWS: ReadonlyMap<string, string> = new Map([
@@ -43,6 +44,9 @@ export function describeUnfitSuccessors(
       node.status && hasFullDisk(node.status) &&
       "its disk is full, so writes would fail",
       wrongClocks.get(node),
+      ...findLowerLimits(node, nodes).map(({ problem }) =>
+        `${problem}, so it may delete records`
+      ),
     ];
     return problems.filter(Boolean).map((problem) =>
       `${node.name} may become the leader, but ${problem}`

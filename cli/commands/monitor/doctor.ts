@@ -56,6 +56,7 @@ import { resolveOldestJobs } from "./oldest_jobs.ts";
 import { checkQueues } from "./queue_health.ts";
 import { checkReaders } from "./reader_notices.ts";
 import { explainDeletionsAndRestores } from "./restore_explanations.ts";
+import { listRetentionNotices } from "./retention_notices.ts";
 import { SearchLimit } from "./search_limit.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { checkStockGrpcClient } from "./grpc_check.ts";
@@ -251,6 +252,7 @@ async function checkCluster(
         ...scope.limit.listNotices(),
         ...listTables(snapshot.nodes).flatMap(checkQuotas),
         ...listListenerNotices(snapshot),
+        ...listRetentionNotices(snapshot),
         ...grpcDiagnoses,
         ...checkCredentials(snapshot),
         ...await checkHiddenSpace(snapshot, options),

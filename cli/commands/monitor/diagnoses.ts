@@ -197,7 +197,7 @@ export function judgeClocks(
   const isNotice =
     Math.max(...valuesMs) - Math.min(...valuesMs) <= CLOCK_SKEW_MAX_MS;
   const remedy = isNotice
-    ? "Check this machine's clock first: the nodes' clocks do not differ from each other"
+    ? "Check this machine's clock first, because it may be the wrong one"
     : "Synchronize the nodes' clocks: retention by age and append times use them";
   return skews.map(({ name, aheadMs }) =>
     Math.abs(aheadMs) <= CLOCK_SKEW_MAX_MS

@@ -110,3 +110,8 @@ Deno.test("checkNodes() checks a wiped node once, under its new ID", async () =>
     ],
   );
 });
+
+Deno.test("judgeClocks() does not claim that all nodes agree, because it omits wrong clocks", () => {
+  const [{ remedy }] = judgeClocks([{ name: "a", aheadMs: 5_000 }]);
+  assert.doesNotMatch(remedy, /do not differ/);
+});

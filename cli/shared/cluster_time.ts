@@ -4,6 +4,7 @@
  */
 import { isProglogError } from "../../core/errors.ts";
 import { formatClockHint } from "../../core/text/due_times.ts";
+import { formatDuration } from "../../core/text/units.ts";
 import type { Age } from "../../core/timing/age.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
 import type { JobInfo } from "../../net/client/mod.ts";
@@ -15,14 +16,19 @@ import { listMissingGrants, toViewPermission } from "./filtered_listing.ts";
 import {
   describeLocalSkew,
   describeWrongAges,
+  findSharedJump,
   findWrongClocks,
   getLeaderSkewMs,
   getReferenceTimeMs,
+  type SharedJump,
 } from "./wrong_clocks.ts";
 
 const TIMEOUT_MS = 2_000;
 /** The timeout of a routine check of the other nodes. A silent node delays a command by this long. */
 const PEER_TIMEOUT_MS = 500;
+
+/** The part of a node's snapshot that shows its clock. */
+type ClockNode = Pick<NodeSnapshot, "name" | "role" | "status">;
 
 /** Resolves to the current time of the cluster. See `readClusterSkewMs`. */
 export async function readClusterTimeMs(
@@ -49,40 +55,92 @@ export async function readListingTimeMs(
 /** Like `measureClusterSkewMs`, but prints a warning if the clocks differ. */
 export async function readClusterSkewMs(
   options: ClientOptions,
-  peerTimeoutMs?: number,
 ): Promise<number> {
-  return warnOfSkew(await measureClusterSkewMs(options, peerTimeoutMs));
+  return warnOfSkew(await measureClusterSkewMs(options));
+}
+
+/**
+ * Like `readClusterSkewMs`, for the relative time of an option. It excludes a jump of the
+ * cluster's clock that a node confirms. An unconfirmed jump may be an outage, so it is worth
+ * a warning only for a cutoff, before which a command deletes or skips records.
+ */
+export async function readOptionSkewMs(
+  options: ClientOptions,
+  { isCutoff }: { readonly isCutoff: boolean },
+): Promise<number> {
+  // The time may select records to delete, so a slow node is worth waiting for.
+  const nodes = await readClocks(options, options.timeoutMs);
+  const skewMs = warnOfSkew(getSkewMs(nodes));
+  const jump = findSharedJump(nodes, Date.now());
+  if (jump === undefined) return skewMs;
+  const warning = `warning: ${describeJump(jump)}`;
+  if (jump.witness !== undefined) {
+    printNotice(
+      `${warning}. Relative times count from the clock of ${jump.witness}`,
+    );
+    return skewMs - jump.sizeMs;
+  }
+  if (isCutoff) {
+    printNotice(
+      `${warning}. If it is wrong, records are more recent than they seem`,
+    );
+  }
+  return skewMs;
+}
+
+/** Prints a warning if the leader may count the records beyond an age limit with a wrong clock. */
+export async function warnOfWrongCounts(options: ClientOptions): Promise<void> {
+  const nodes = await readClocks(options, PEER_TIMEOUT_MS);
+  const jump = findSharedJump(nodes, Date.now());
+  const [leader, problem] = findWrongClocks(nodes, Date.now()).entries()
+    .find(([{ role }]) => role === "leader") ?? [];
+  const cause = leader === undefined
+    ? jump && describeJump(jump)
+    : `${leader.name} leads and ${problem}`;
+  if (cause === undefined) return;
+  printNotice(
+    `warning: the number of records that an age limit deletes may be wrong, because ${cause}`,
+  );
+}
+
+function describeJump({ sizeMs, witness }: SharedJump): string {
+  const size = formatDuration(sizeMs);
+  return witness === undefined
+    ? `the cluster's clock is ${size} ahead of the trusted time, after an outage or a jump`
+    : `the clocks of most nodes may have jumped ${size} ahead, while that of ${witness} has not`;
 }
 
 /**
  * Resolves to how far the cluster's clock is ahead of the local clock. It is 0 if the
  * clocks agree within a minute, if the user may not see the status, or if the cluster
  * does not respond in time.
- *
- * @param peerTimeoutMs How long the other nodes get to confirm a clock that agrees with ours.
  */
 export async function measureClusterSkewMs(
   options: ClientOptions,
-  peerTimeoutMs: number = PEER_TIMEOUT_MS,
 ): Promise<number> {
-  return getSkewMs(await readClocks(options, peerTimeoutMs));
+  return getSkewMs(await readClocks(options, PEER_TIMEOUT_MS));
 }
 
 /**
- * Resolves to the nodes with their status, or to none if there is nothing to compare. One
+ * Resolves to the nodes with their status, or to none if that is not permitted, or fails. One
  * node that agrees with the local clock proves nothing, because both may share a wrong source.
  */
 async function readClocks(
   clientOptions: ClientOptions,
   peerTimeoutMs: number,
-): Promise<readonly NodeSnapshot[]> {
-  const snapshot = await tryQueryStatus(clientOptions, async (options) => {
-    const status = await withClient(options, (client) => client.status());
-    if (getSkewMs([{ status }]) !== 0) return takeClusterSnapshot(options);
-    if ((status.logs[0]?.raft?.replicas.length ?? 0) <= 1) return undefined;
-    const timeoutMs = Math.min(options.timeoutMs, peerTimeoutMs);
-    return takeClusterSnapshot({ ...options, timeoutMs });
-  });
+): Promise<readonly ClockNode[]> {
+  const snapshot = await tryQueryStatus<{ nodes: readonly ClockNode[] }>(
+    clientOptions,
+    async (options) => {
+      const status = await withClient(options, (client) => client.status());
+      if (getSkewMs([{ status }]) !== 0) return takeClusterSnapshot(options);
+      if ((status.logs[0]?.raft?.replicas.length ?? 0) <= 1) {
+        return { nodes: [{ name: status.nodeName, role: "leader", status }] };
+      }
+      const timeoutMs = Math.min(options.timeoutMs, peerTimeoutMs);
+      return takeClusterSnapshot({ ...options, timeoutMs });
+    },
+  );
   return snapshot?.nodes ?? [];
 }
 
@@ -151,7 +209,7 @@ async function tryListNodes(
 
 /** Returns the warning about ages if the leader's clock is wrong. */
 export function describeLeaderClock(
-  nodes: readonly NodeSnapshot[],
+  nodes: readonly ClockNode[],
 ): string | undefined {
   for (const [{ name, role }, problem] of findWrongClocks(nodes, Date.now())) {
     if (role !== "leader") continue;

@@ -21,6 +21,8 @@ class TimeOption<Flags extends string> extends Option<Flags> {
   parseAt: ((nowMs: number) => Parsed<unknown>) | undefined;
   /** The argument, if it is in the future of the local clock. */
   futureText: string | undefined;
+  /** Whether the command deletes or skips the records before the time. */
+  isCutoff = false;
 }
 
 /** Like `valueOption`, but `parse` also receives the current time. */
@@ -48,6 +50,17 @@ export function timeOption<Flags extends string, T>(
   });
 }
 
+/** Like `timeOption`, for a time before which the command deletes or skips records. */
+export function cutoffOption<Flags extends string, T>(
+  flags: Flags,
+  description: string,
+  parse: (text: string, nowMs: number) => Parsed<T>,
+) {
+  return Object.assign(timeOption(flags, description, parse), {
+    isCutoff: true,
+  });
+}
+
 /** Makes the relative times of a command count from the time of the cluster. */
 export async function resolveRelativeTimes(
   command: ClientCommand,
@@ -56,13 +69,10 @@ export async function resolveRelativeTimes(
     .filter(({ parseAt }) => parseAt !== undefined);
   if (options.length === 0) return;
   // Most commands need none of these modules, which would slow their start.
-  const { readClusterSkewMs } = await import("./cluster_time.ts");
-  const clientOptions = readClientOptions(command);
-  // The time may select records to delete, so a slow node is worth waiting for.
-  const skewMs = await readClusterSkewMs(
-    clientOptions,
-    clientOptions.timeoutMs,
-  );
+  const { readOptionSkewMs } = await import("./cluster_time.ts");
+  const skewMs = await readOptionSkewMs(readClientOptions(command), {
+    isCutoff: options.some(({ isCutoff }) => isCutoff),
+  });
   for (const option of options) {
     const { futureText } = option;
     if (skewMs === 0 && futureText === undefined) continue;

@@ -21,6 +21,8 @@ interface Reading<Node> {
   readonly name: string;
   /** How far the clock is ahead of the local clock; negative if it is behind. */
   readonly aheadMs: number;
+  /** How far the clock is ahead of the time that retention trusts. */
+  readonly jumpMs: number;
   /** Whether the node reports a jump, and the local clock confirms it. */
   readonly hasJumped: boolean;
 }
@@ -98,6 +100,35 @@ export function getLeaderSkewMs(
   return own.aheadMs - (isConfirmed ? reference.aheadMs : 0);
 }
 
+/** A jump that the time of the cluster includes, and that retention has not accepted yet. */
+export interface SharedJump {
+  readonly sizeMs: number;
+  /** The name of a node whose clock has not jumped. Without one, the cause may be an outage. */
+  readonly witness: string | undefined;
+}
+
+/**
+ * Returns the jump of the clocks that agree with `getReferenceTimeMs`, if all have jumped.
+ * The local clock cannot reveal it if it has the same wrong source.
+ */
+export function findSharedJump(
+  nodes: readonly ReportingNode[],
+  nowMs: number,
+): SharedJump | undefined {
+  const timeMs = getReferenceTimeMs(nodes, nowMs);
+  const readings = nodes.flatMap((node) => readClock(node, timeMs) ?? []);
+  const jumpsMs = readings
+    .filter(({ aheadMs }) => Math.abs(aheadMs) <= SKEW_MAX_MS)
+    .map(({ jumpMs }) => jumpMs);
+  if (jumpsMs.length === 0 || jumpsMs.includes(0)) return undefined;
+  const sharedMs = Math.min(...jumpsMs);
+  for (const { name, aheadMs, jumpMs } of readings) {
+    const sizeMs = Math.min(-aheadMs, sharedMs - jumpMs);
+    if (sizeMs > SKEW_MAX_MS) return { sizeMs, witness: name };
+  }
+  return { sizeMs: sharedMs, witness: undefined };
+}
+
 /** Describes a local clock that the cluster's clock is `skewMs` ahead of. */
 export function describeLocalSkew(skewMs: number): string {
   return `this machine's clock is ${formatSkew(-skewMs)} the cluster's`;
@@ -127,7 +158,7 @@ function readClock<Node extends ReportingNode>(
   const jumpMs = Number(status.storage?.clockJumpMs ?? 0);
   // A jump may include an earlier outage, which the local clock does not confirm.
   const hasJumped = jumpMs > 0 && aheadMs > Math.min(jumpMs / 2, HOUR_MS);
-  return { node, name: status.nodeName, aheadMs, hasJumped };
+  return { node, name: status.nodeName, aheadMs, jumpMs, hasJumped };
 }
 
 /** Returns the clock with which most others agree. The local clock breaks a tie. */

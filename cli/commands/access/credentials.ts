@@ -1,6 +1,7 @@
 /** `proglog users token` and `proglog users password`. Only hashes leave this machine. */
 import { ProglogError } from "../../../core/errors.ts";
 import { normalizeName, quoteName } from "../../../core/names.ts";
+import { MINUTE_MS } from "../../../core/timing/time.ts";
 import {
   createToken,
   hashToken,
@@ -18,7 +19,7 @@ import {
   textOption,
   valueOption,
 } from "../../options/options.ts";
-import { formatLocalSeconds } from "../../text/times.ts";
+import { formatLocalSeconds, formatPastTime } from "../../text/times.ts";
 import { parseDurationMs } from "../../text/units.ts";
 import {
   defineChange,
@@ -115,11 +116,21 @@ function listTokensCommand(): AnyCommand {
         USER: ({ subject }) => subject,
         STATE: (entry) => formatValidity(entry, nowMs),
         CREATOR: ({ createdBy }) => createdBy,
-        "LAST USE": ({ lastUsedMs }) =>
-          lastUsedMs === undefined ? "unknown" : formatLocalSeconds(lastUsedMs),
+        "LAST USE": ({ lastUsedMs }) => formatLastUse(lastUsedMs, nowMs),
       },
     });
   });
+}
+
+/** Formats the time of a token's last use. A node keeps one that a clock has dated ahead. */
+export function formatLastUse(
+  timeMs: number | undefined,
+  nowMs: number,
+): string {
+  if (timeMs === undefined) return "unknown";
+  return timeMs > nowMs + MINUTE_MS
+    ? formatPastTime(timeMs, nowMs)
+    : formatLocalSeconds(timeMs);
 }
 
 function revokeTokenCommand(): AnyCommand {

@@ -19,7 +19,12 @@ import {
   addClientOptions,
   commandLineOnly,
   defineCommand,
+  readClientOptions,
 } from "../../options/options.ts";
+import {
+  readClusterTimeMs,
+  warnOfWrongCounts,
+} from "../../shared/cluster_time.ts";
 import { prefixOption } from "../../shared/topic_option.ts";
 import { addPlanOptions, localPlan, runPlan } from "../../shared/plan.ts";
 import { formatNames } from "../../text/names.ts";
@@ -55,10 +60,13 @@ export function releaseCommand(): AnyCommand {
       ) {
         cmd.error("specify either the names of topics, --prefix or --all");
       }
+      const options = readClientOptions(cmd);
+      const nowMs = await readClusterTimeMs(options);
+      await warnOfWrongCounts(options);
       await runPlan(
         cmd,
         (client, mode) =>
-          release(client, { names, prefix }, {
+          release(client, { names, prefix, nowMs }, {
             mode,
             usesStoredNames: isReplaced(cmd),
           }),
@@ -72,6 +80,8 @@ export function releaseCommand(): AnyCommand {
 interface Selection {
   readonly names: readonly string[];
   readonly prefix: string | undefined;
+  /** The time of the cluster, which decides whether a copy is abandoned. */
+  readonly nowMs: number;
 }
 
 /** Releases the selected logs, and returns the combined plan. */
@@ -179,7 +189,7 @@ function describeOmitted(
 /** Returns the labels to remove. Throws if a named log is missing or cannot be released alone. */
 function selectChanges(
   logs: readonly LogInfo[],
-  { names, prefix }: Selection,
+  { names, prefix, nowMs }: Selection,
 ): { readonly name: string; readonly label: string }[] {
   const isAllPaused = logs.some(({ name, labels }) =>
     name === DEFAULT_LOG && PAUSE_ALL_LABEL in labels
@@ -202,7 +212,7 @@ function selectChanges(
     const labels = new Map(Object.entries(log.labels));
     if (!log.name.startsWith(prefix ?? "")) return false;
     if (names.length === 0) {
-      return awaitsRelease({ ...log, labels }, Date.now());
+      return awaitsRelease({ ...log, labels }, nowMs);
     }
     return labels.has(PAUSE_LABEL) &&
       (names.includes(log.name) || names.includes(log.topic ?? log.name));

@@ -9,12 +9,12 @@ import {
 import { commandLineOnly, valueOption } from "../../options/options.ts";
 import type { Parsed } from "../../text/units.ts";
 import { parseStartPosition } from "../records/consume.ts";
-import { timeOption } from "../../shared/time_options.ts";
+import { cutoffOption } from "../../shared/time_options.ts";
 
 /** Declares --to and --by. */
 export function resetPositionOptions() {
   return new Command()
-    .addOption(commandLineOnly(timeOption(
+    .addOption(commandLineOnly(cutoffOption(
       "--to <position>",
       "new position in each partition: an offset, earliest, latest, -N for its last N records, or @TIME such as @1h or @2026-01-31",
       parsePosition,

@@ -44,7 +44,7 @@ import { printWithheldNotice } from "../../shared/withheld.ts";
 import { futureTimeError, parseTime } from "../../text/times.ts";
 import { type Parsed, parseWholeNumber } from "../../text/units.ts";
 import { isReplaced } from "../../options/former_commands.ts";
-import { timeOption } from "../../shared/time_options.ts";
+import { cutoffOption } from "../../shared/time_options.ts";
 
 /** The result from one server, with the field names of the JSON output. */
 interface ServerTrimResult {
@@ -86,7 +86,7 @@ export function trimCommand(): AnyCommand {
 
 /** Creates the mandatory option --before. */
 export function beforeOption() {
-  return timeOption(
+  return cutoffOption(
     "--before <position>",
     "new start: latest (deletes all records and keeps the settings), a local time such as 7d (ago), 08:30, 2026-01-31 or ISO 8601, or an offset in one partition",
     // Either clock may be the wrong one, and the earlier time deletes less.

@@ -86,6 +86,17 @@ export function toTopicChanges(
   return { configs: Object.fromEntries(result.configs), unset: result.unset };
 }
 
+/** Reports whether the options set the age limit, or return it to its default. */
+export function changesAgeLimit(
+  { retentionAge, config = [], unset = [] }:
+    & OptionsOf<typeof topicSettingOptions>
+    & { readonly unset?: readonly string[] | undefined },
+): boolean {
+  const keys = [...config.map(([key]) => key), ...unset];
+  return retentionAge !== undefined ||
+    keys.includes(LOG_SETTINGS.retentionMs.kafkaKey);
+}
+
 /** Reports whether a configuration enables compaction. */
 export function isCompacted(configs: Configs): boolean {
   return configs[POLICY]?.includes("compact") ?? false;

@@ -72,12 +72,16 @@ import {
 } from "./topic_output.ts";
 import {
   affectsCompaction,
+  changesAgeLimit,
   isCompacted,
   readLabels,
   topicSettingOptions,
   toTopicChanges,
 } from "./topic_settings.ts";
-import { readListingTimeMs } from "../../shared/cluster_time.ts";
+import {
+  readListingTimeMs,
+  warnOfWrongCounts,
+} from "../../shared/cluster_time.ts";
 
 const GROWTH_EFFECT =
   "existing records do not move, so new records of a key may go to another partition";
@@ -256,6 +260,9 @@ function setCommand(): AnyCommand {
       ),
     ),
   ).action(async (_, values, cmd) => {
+    if (changesAgeLimit(values)) {
+      await warnOfWrongCounts(readClientOptions(cmd));
+    }
     if (values.partition !== undefined) {
       const log = await findLog(cmd, values.partition);
       return await setLog(cmd, log, toLogChanges(values));

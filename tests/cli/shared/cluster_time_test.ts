@@ -1,6 +1,10 @@
 /** Tests the commands on a machine whose clock differs from that of the cluster. */
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
+import {
+  PAUSE_LABEL,
+  UNCHECKED,
+} from "../../../core/cluster/logs/retention_pause.ts";
 import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
 import { issueToken } from "../../../net/auth/tokens.ts";
 import { until } from "../../e2e/support/process.ts";
@@ -194,5 +198,61 @@ Deno.test("backup restore forecasts retention by the clock of the cluster", asyn
   assert.match(
     await run(target, `backup restore ${file} --dry-run`),
     /retention would delete .* of topic pay/,
+  );
+});
+
+/** Moves the clock of both the agents and the commands, until the result is disposed. */
+function stepClock(aheadMs: number): Disposable {
+  const { now } = Date;
+  Date.now = () => now() + aheadMs;
+  return { [Symbol.dispose]: () => Date.now = now };
+}
+
+Deno.test("commands that delete or skip by age warn of a jump that the local clock shares", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("pay", "a");
+  const lines = [
+    "topics trim pay --before 7d --dry-run",
+    "groups reset bill -t pay --to @7d --dry-run",
+    "topics set pay --retention-age 7d --dry-run",
+  ];
+  for (const line of lines) {
+    assert.doesNotMatch((await cluster.run(line.split(" "))).err, /clock/);
+  }
+  using _ = stepClock(45 * DAY_MS);
+  for (const line of lines) {
+    const { code, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 0, err);
+    assert.match(err, /warning: .* 45 d ahead of the trusted time/, line);
+  }
+});
+
+Deno.test("commands warn of the wrong clock of a sole node", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("pay", "a");
+  using _step = stepClock(45 * DAY_MS);
+  using _skew = skewLocalClock(-45 * DAY_MS);
+  for (
+    const line of ["topics", "topics set pay --retention-age 7d --dry-run"]
+  ) {
+    const { err } = await cluster.run(line.split(" "));
+    assert.match(
+      err,
+      /may be wrong, because .* leads and its clock is 45 d ahead/,
+      line,
+    );
+  }
+});
+
+Deno.test("topics release --all does not take a running copy for abandoned if the local clock is ahead", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("pay", "a");
+  await cluster.client.logs.alter("pay", {
+    labels: { [PAUSE_LABEL]: UNCHECKED },
+  });
+  using _ = skewLocalClock(HOUR_MS);
+  assert.match(
+    await run(cluster, "topics release --all --dry-run"),
+    /retention stays paused in pay/,
   );
 });

@@ -131,7 +131,7 @@ function toStateCells(info: QueueInfo): string[] {
 }
 
 /** Reports whether a queue may have more running jobs than its leader knows of. */
-function isRunningPartial(
+export function isRunningPartial(
   { hasAbsentWorkers, open, running }: QueueInfo,
 ): boolean {
   return hasAbsentWorkers === true && open > running;

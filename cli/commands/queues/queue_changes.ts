@@ -40,6 +40,7 @@ import {
   defineJobCommand,
   readSelection,
   resolveQueues,
+  warnOfAbsentWorkers,
 } from "./queue_selection.ts";
 import { parseText } from "../../text/units.ts";
 import {
@@ -183,6 +184,7 @@ async function changeJobs(
     // that the user confirmed.
     const selected: JobChange[] = [];
     const queues = await resolveQueues(client, target);
+    warnOfAbsentWorkers(queues);
     for (const info of queues) {
       const { log, queue } = info;
       if (ids.length > 0) {

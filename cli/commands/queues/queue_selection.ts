@@ -29,6 +29,7 @@ import {
   nameQueues,
   toQueueArgument,
 } from "../../shared/queue_names.ts";
+import { isRunningPartial } from "../../shared/queue_table.ts";
 import { toCursorName } from "../../../net/group_cursor_names.ts";
 
 /** Declares a subcommand that works on one queue of a log or a topic. */
@@ -171,6 +172,14 @@ export async function selectQueues(
     warnOfMissingPartitions(queues);
   }
   return queues;
+}
+
+/** Prints a note if the states of open jobs may be wrong, because workers are absent. */
+export function warnOfAbsentWorkers(queues: readonly NamedQueue[]): void {
+  if (!queues.some(isRunningPartial)) return;
+  printNotice(
+    "some workers have not reconnected to the leader, so a job that seems to wait may be running",
+  );
 }
 
 /** Returns the queues of a log, or of all logs if it is undefined. */

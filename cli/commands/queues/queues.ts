@@ -59,6 +59,7 @@ import {
   readSelection,
   resolveQueues,
   selectQueues,
+  warnOfAbsentWorkers,
   warnOfMissingPartitions,
 } from "./queue_selection.ts";
 import { formatQueueTable, queueToJson } from "../../shared/queue_table.ts";
@@ -234,6 +235,9 @@ function showCommand(): AnyCommand {
             timeoutMs: options.timeoutMs,
           });
         const info = queues.find(({ log }) => log === job.log) ?? first;
+        if (["ready", "blocked", "retrying"].includes(job.state)) {
+          warnOfAbsentWorkers([info]);
+        }
         if (options.json) {
           printJson({ log: info.log, queue, ...jobToJson(job) });
         } else {
@@ -359,7 +363,11 @@ async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
   const skewMs = options.json ? 0 : await readClusterSkewMs(options);
   await withClient(options, async (client) => {
     const listed: (readonly JobInfo[])[] = [];
-    for (const info of await selectQueues(client, selection)) {
+    const queues = await selectQueues(client, selection);
+    if (query.states.some((state) => state !== "done" && state !== "dead")) {
+      warnOfAbsentWorkers(queues);
+    }
+    for (const info of queues) {
       const place = getPlace(info);
       const hasHeading = selection.kind === "topic" && isOneOfSeveral(place);
       if (hasHeading && !options.json) {

@@ -72,7 +72,15 @@ export async function readOptionSkewMs(
   const nodes = await readClocks(options, options.timeoutMs);
   const skewMs = warnOfSkew(getSkewMs(nodes));
   const jump = findSharedJump(nodes, Date.now());
-  if (jump === undefined) return skewMs;
+  if (jump === undefined) {
+    const cause = describeWrongLeader(nodes);
+    if (cause !== undefined) {
+      printNotice(
+        `warning: a selection by time may be wrong, because ${cause}`,
+      );
+    }
+    return skewMs;
+  }
   const warning = `warning: ${describeJump(jump)}`;
   if (jump.witness !== undefined) {
     printNotice(
@@ -92,15 +100,19 @@ export async function readOptionSkewMs(
 export async function warnOfWrongCounts(options: ClientOptions): Promise<void> {
   const nodes = await readClocks(options, PEER_TIMEOUT_MS);
   const jump = findSharedJump(nodes, Date.now());
-  const [leader, problem] = findWrongClocks(nodes, Date.now()).entries()
-    .find(([{ role }]) => role === "leader") ?? [];
-  const cause = leader === undefined
-    ? jump && describeJump(jump)
-    : `${leader.name} leads and ${problem}`;
+  const cause = describeWrongLeader(nodes) ?? (jump && describeJump(jump));
   if (cause === undefined) return;
   printNotice(
     `warning: the number of records that an age limit deletes may be wrong, because ${cause}`,
   );
+}
+
+/** Describes the leader's clock as a cause, if it is wrong. */
+function describeWrongLeader(nodes: readonly ClockNode[]): string | undefined {
+  for (const [{ name, role }, problem] of findWrongClocks(nodes, Date.now())) {
+    if (role === "leader") return `${name} leads and ${problem}`;
+  }
+  return undefined;
 }
 
 function describeJump({ sizeMs, witness }: SharedJump): string {

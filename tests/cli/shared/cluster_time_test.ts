@@ -233,7 +233,11 @@ Deno.test("commands warn of the wrong clock of a sole node", async () => {
   using _step = stepClock(45 * DAY_MS);
   using _skew = skewLocalClock(-45 * DAY_MS);
   for (
-    const line of ["topics", "topics set pay --retention-age 7d --dry-run"]
+    const line of [
+      "topics",
+      "topics set pay --retention-age 7d --dry-run",
+      "consume -t pay --since 1h",
+    ]
   ) {
     const { err } = await cluster.run(line.split(" "));
     assert.match(

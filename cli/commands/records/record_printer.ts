@@ -3,9 +3,10 @@
  * format.
  */
 import { concatBytes, equalBytes } from "../../../core/bytes/bytes.ts";
+import { CLOCK_SKEW_MAX_MS } from "../../../core/log/read/time_search.ts";
 import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import type { AppendTimes, ConsumeBatch } from "../../../net/client/mod.ts";
-import { escapeJson, writeOut } from "../../terminal/output.ts";
+import { escapeJson, printNotice, writeOut } from "../../terminal/output.ts";
 import { type RecordFormatter, TOMBSTONE_TEXT } from "./record_format.ts";
 import { recordToJson } from "./record_json.ts";
 import { isBeyond, type TimeLimit } from "./time_limit.ts";
@@ -32,6 +33,8 @@ export interface PrintOptions {
   readonly key?: Uint8Array | undefined;
   /** The headers to filter by. Only records with all of them are printed. */
   readonly headers?: readonly HeaderFilter[] | undefined;
+  /** The time at which the read starts. The first record with an earlier append time causes a notice. */
+  readonly sinceMs?: number | undefined;
   /** The latest append time to print, in Unix milliseconds. */
   readonly untilMs: number;
   /** The latest timestamp to print. If it is finite, records without one are omitted. */
@@ -50,6 +53,8 @@ export class Printer {
   readonly #headers: readonly HeaderFilter[] | undefined;
   readonly #limit: Pick<TimeLimit, "untilMs" | "skewMs">;
   readonly #timestampMaxMs: number;
+  /** The append time below which a batch causes a notice. */
+  #noticeBeforeMs: number;
   #remainingCount: number;
   #printedCount = 0;
 
@@ -61,6 +66,7 @@ export class Printer {
     this.#remainingCount = countMax;
     this.#limit = { untilMs, skewMs: options.skewMs ?? 0 };
     this.#timestampMaxMs = options.timestampMaxMs ?? Infinity;
+    this.#noticeBeforeMs = (options.sinceMs ?? 0) - CLOCK_SKEW_MAX_MS;
   }
 
   /** The number of records printed so far. */
@@ -112,6 +118,7 @@ export class Printer {
    * printed.
    */
   render(batch: PrintableBatch): Uint8Array {
+    this.#checkStartTime(batch);
     const cursor = new RecordCursor(batch.records);
     if (this.#format === "json" || this.#format === "safe_json") {
       return this.#renderJson(cursor, batch);
@@ -119,6 +126,18 @@ export class Printer {
     return typeof this.#format === "object"
       ? this.#renderWith(this.#format, cursor, batch)
       : this.#renderValues(cursor);
+  }
+
+  /** Prints a notice, once, if the search by time has included a batch that it could not date. */
+  #checkStartTime({ count, appendTimeMs }: PrintableBatch): void {
+    // A time of 0 means that the server has not sent it.
+    if (count === 0 || !appendTimeMs || appendTimeMs >= this.#noticeBeforeMs) {
+      return;
+    }
+    this.#noticeBeforeMs = 0;
+    printNotice(
+      "some of these records may be older than the start time: they have earlier append times, but a leader's clock was wrong around then. --json shows the times",
+    );
   }
 
   #renderJson(cursor: RecordCursor, batch: PrintableBatch): Uint8Array {

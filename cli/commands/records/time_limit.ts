@@ -19,8 +19,10 @@ import { measureClusterSkewMs } from "../../shared/cluster_time.ts";
 import { describeLogName } from "../../shared/partitions.ts";
 import { printNotice } from "../../terminal/output.ts";
 
-/** The latest times to print, in Unix milliseconds. At most one is finite. */
+/** The times to print, in Unix milliseconds. At most one of the upper limits is finite. */
 export interface TimeLimit {
+  /** The time at which the read starts, if it starts at one. */
+  readonly sinceMs?: number | undefined;
   /** The limit on append times. A later record ends its partition. */
   readonly untilMs: number;
   /** The limit on timestamps. They have no order, so a later record ends nothing. */
@@ -74,9 +76,14 @@ export async function findTimeLimit(
   const skewMs = untilMs < Infinity
     ? await measureClusterSkewMs(connection)
     : 0;
+  const base = {
+    ...NO_TIME_LIMIT,
+    ...sinceMs < Infinity && { sinceMs },
+    skewMs,
+  };
   return untilMs < (restoredMs ?? -Infinity)
-    ? { ...NO_TIME_LIMIT, timestampMaxMs: untilMs, skewMs }
-    : { ...NO_TIME_LIMIT, untilMs, skewMs };
+    ? { ...base, timestampMaxMs: untilMs }
+    : { ...base, untilMs };
 }
 
 /** Resolves to the time at which a log was restored, if that is after `timeMs`. */

@@ -260,3 +260,19 @@ Deno.test("topics release --all does not take a running copy for abandoned if th
     /retention stays paused in pay/,
   );
 });
+
+Deno.test("consume --since says if it prints records with earlier append times", async () => {
+  await using cluster = await TestCluster.start();
+  const consume = () => cluster.run("consume -t pay --since 10m".split(" "));
+  await cluster.create("other", "a");
+  {
+    using _ = stepClock(-HOUR_MS);
+    await cluster.create("pay", "b");
+  }
+  await run(cluster, "produce -t pay c");
+  const { out, err } = await consume();
+  assert.equal(out, "b\nc\n");
+  assert.match(err, /some of these records may be older/);
+  const other = await cluster.run("consume -t other --since 10m".split(" "));
+  assert.deepEqual([other.out, other.err], ["a\n", ""]);
+});

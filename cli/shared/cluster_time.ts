@@ -162,14 +162,21 @@ function warnOfSkew(skewMs: number): number {
   return skewMs;
 }
 
-/**
- * Like `measureClusterSkewMs`, but always asks every node, and waits longer for them.
- */
-export async function surveyClusterSkewMs(
+/** The result of `surveyClocks`. */
+export interface ClockSurvey {
+  /** How far the cluster's clock is ahead of the local clock. See `measureClusterSkewMs`. */
+  readonly skewMs: number;
+  /** A description of a jump that the cluster's clock includes, if there is one. */
+  readonly jump: string | undefined;
+}
+
+/** Compares the clocks. It always asks every node, and waits longer than `measureClusterSkewMs`. */
+export async function surveyClocks(
   options: ClientOptions,
-): Promise<number> {
-  const snapshot = await tryQueryStatus(options, takeClusterSnapshot);
-  return getSkewMs(snapshot?.nodes ?? []);
+): Promise<ClockSurvey> {
+  const nodes = await tryListNodes(options);
+  const jump = findSharedJump(nodes, Date.now());
+  return { skewMs: getSkewMs(nodes), jump: jump && describeJump(jump) };
 }
 
 /**

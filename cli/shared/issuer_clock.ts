@@ -6,7 +6,7 @@ import { BACKDATING_MS } from "../../certs/validation.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { DAY_MS } from "../../core/timing/time.ts";
 import type { ClientOptions } from "../options/options.ts";
-import { surveyClusterSkewMs } from "./cluster_time.ts";
+import { surveyClocks } from "./cluster_time.ts";
 import { describeLocalSkew } from "./wrong_clocks.ts";
 import { printNotice } from "../terminal/output.ts";
 
@@ -21,7 +21,7 @@ export async function checkIssuerClock(
     readonly validityDays: number;
   },
 ): Promise<void> {
-  const skewMs = await surveyClusterSkewMs(options);
+  const { skewMs, jump } = await surveyClocks(options);
   const rejection = describeRejection({ skewMs, validityDays });
   if (rejection !== undefined) {
     throw new ProglogError(
@@ -29,7 +29,8 @@ export async function checkIssuerClock(
       `Cannot ${action}: ${rejection}`,
     );
   }
-  if (skewMs !== 0) printNotice(`warning: ${describeLocalSkew(skewMs)}`);
+  if (skewMs === 0) warnOfJump(jump);
+  else printNotice(`warning: ${describeLocalSkew(skewMs)}`);
 }
 
 /** Prints a warning if the clocks differ. It is for commands that replace no certificate. */
@@ -37,10 +38,18 @@ export async function warnOfIssuerClock(
   options: ClientOptions,
   validityDays: number,
 ): Promise<void> {
-  const skewMs = await surveyClusterSkewMs(options);
-  if (skewMs === 0) return;
+  const { skewMs, jump } = await surveyClocks(options);
+  if (skewMs === 0) return warnOfJump(jump);
   const rejection = describeRejection({ skewMs, validityDays });
   printNotice(`warning: ${rejection ?? describeLocalSkew(skewMs)}`);
+}
+
+/** Prints a warning if the local clock shares a jump with the cluster. It may be an outage. */
+function warnOfJump(jump: string | undefined): void {
+  if (jump === undefined) return;
+  printNotice(
+    `warning: ${jump}. If that time is wrong, the nodes will reject a new certificate as not valid yet once their clocks are corrected, so correct this machine's clock first and issue it again`,
+  );
 }
 
 /** Returns why nodes whose clocks are `skewMs` ahead would reject a new certificate, if they would. */

@@ -39,3 +39,18 @@ Deno.test("invite warns if the cluster would reject the certificate", () =>
       /warning: .* 3 d ahead of .* not valid yet/,
     );
   }));
+
+Deno.test("certs renew and invite warn of a jump that the local clock shares with the cluster", () =>
+  withSecureCluster(async ({ expect }) => {
+    const { now } = Date;
+    using cleanup = new DisposableStack();
+    cleanup.defer(() => Date.now = now);
+    Date.now = () => now() + 3 * DAY_MS;
+    const warning = /warning: .* 3 d ahead of the trusted time.* not valid yet/;
+    await expect(
+      "invite client shop --via 127.0.0.1 --out $D/shop.invite",
+      warning,
+    );
+    // The renewal comes last, because TLS checks the new certificates with the real clock.
+    await expect("certs renew", warning);
+  }));

@@ -43,6 +43,11 @@ export interface Node {
    * Whether both the console and the leader have lost contact with the node.
    */
   readonly isUnreachable: boolean;
+  /**
+   * Whether the cluster knows no address of the member, so that the console has not tried
+   * one. An agent with an empty data directory may be running in its place.
+   */
+  readonly isMissing: boolean;
 }
 
 /** The IDs of the console's cluster, and of another one that responds in its place. */
@@ -174,9 +179,17 @@ function listNodes(
   return [...servers, ...omitted].map(({ id, rpcAddr }) => {
     const status = statuses.find(({ nodeName }) => nodeName === id);
     const replica = leader && members.find(({ name }) => name === id);
-    const isUnreachable = status === undefined && !hasLeaderContact(replica);
+    const isAbsent = status === undefined && !hasLeaderContact(replica);
+    const isListed = servers.some((server) => server.id === id);
     const server = { id, rpcAddr, isLeader: id === leader?.nodeName };
-    return { server, status, replica, isUnreachable };
+    const isUnreachable = isAbsent && isListed;
+    return {
+      server,
+      status,
+      replica,
+      isUnreachable,
+      isMissing: isAbsent && !isListed,
+    };
   }).sort((a, b) => a.server.id < b.server.id ? -1 : 1);
 }
 

@@ -93,7 +93,7 @@ interface RowProps {
 }
 
 function NodeRow({ node, onAction, onRequestConfirmation }: RowProps) {
-  const { server, status, replica, isUnreachable } = node;
+  const { server, status, replica, isUnreachable, isMissing } = node;
   const { id } = server;
   const drainCheck = status?.failedChecks.find(({ name }) =>
     name === "not_draining"
@@ -101,6 +101,8 @@ function NodeRow({ node, onAction, onRequestConfirmation }: RowProps) {
   const isDrained = drainCheck !== undefined;
   const role = isUnreachable
     ? "unreachable"
+    : isMissing
+    ? "missing"
     : isDrained
     ? describeFailedCheck(drainCheck).kind
     : server.isLeader
@@ -125,7 +127,7 @@ function NodeRow({ node, onAction, onRequestConfirmation }: RowProps) {
     ["Remove…", () => onRequestConfirmation({ action: "remove", node })],
   ];
   return html`
-    <tr class=${isUnreachable ? "unreachable" : ""}>
+    <tr class=${isUnreachable || isMissing ? "unreachable" : ""}>
       <td><strong>${id}</strong> <small>${server.rpcAddr}</small></td>
       <td><span class="role ${role}">${role}</span></td>
       <td class="number">${renderLag(node)}</td>
@@ -145,9 +147,10 @@ function NodeRow({ node, onAction, onRequestConfirmation }: RowProps) {
 }
 
 function renderLag(
-  { server, replica, isUnreachable }: Node,
+  { server, replica, isUnreachable, isMissing }: Node,
 ): ComponentChild {
   if (server.isLeader) return "–";
+  if (isMissing) return "unknown";
   if (replica === undefined) return isUnreachable ? "unknown" : "";
   const lag = Number(replica.lagRecords);
   if (!replica.isHeard) return "no contact yet";

@@ -71,8 +71,9 @@ Deno.test("fetchCluster() lists a member that is not advertised because another 
     const { nodes } = await poll(() => Promise.resolve(status));
     assert.deepEqual(
       nodes.map(({ server, isUnreachable }) => [server.id, isUnreachable]),
-      [["a", false], ["b", true], ["c", true]],
+      [["a", false], ["b", true], ["c", false]],
     );
+    assert.deepEqual(nodes.map((it) => it.isMissing), [false, false, true]);
   }
 });
 

@@ -54,6 +54,7 @@ import {
   predictForeignLetters,
 } from "./foreign_letters.ts";
 import { describeFormerOwners } from "./former_owners.ts";
+import { describeLiveOriginals } from "./live_originals.ts";
 import { describeLostDenials } from "./lost_denials.ts";
 import { hasJobData, planLedgers } from "./check_ledgers.ts";
 import { isRestorable } from "./restore_queues.ts";
@@ -481,6 +482,11 @@ async function restoreSelected(
       await checkPermissions(context, selections, new Set(missing));
       const owners = await describeFormerOwners(context, selections);
       const denials = await describeLostDenials(context, selections);
+      const originals = await describeLiveOriginals(
+        client,
+        contents,
+        selections,
+      );
       const retention = await runSelection({
         ...context,
         selections,
@@ -491,7 +497,8 @@ async function restoreSelected(
         ? await predictForeignLetters(client, contents, selections)
         : await describeForeignLetters(client, selections);
       const trimmed = await describeTrimmedLogs(client, selections);
-      const lines = [...notices, ...owners, ...denials, ...letters, ...trimmed];
+      const lines = [notices, owners, denials, originals, letters, trimmed]
+        .flat();
       return { selections, skipped, notices: lines, retention };
     },
   );

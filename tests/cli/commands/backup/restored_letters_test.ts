@@ -121,3 +121,18 @@ Deno.test("restore --topic keeps a job dead that died while the clock was behind
   await run(cluster, "backup take FILE", "backup restore FILE --topic mail=b");
   assert.match(await run(cluster, "queues failures -t b"), /^0 +a +dead/m);
 });
+
+Deno.test("restore --topic warns if the original of a restored queue still exists", async () => {
+  await using cluster = await TestCluster.start();
+  await addDeadJob(cluster, "a");
+  await cluster.create("plain", "record");
+  await run(cluster, "backup take FILE", "topics rename mail aside");
+  const restore = (topic: string) =>
+    run(cluster, `backup restore FILE --topic ${topic}`);
+  const warning = /topic mail is a copy of aside, which still exists.* twice/;
+  assert.match(await restore("mail --dry-run"), warning);
+  assert.match(await restore("mail"), warning);
+  assert.doesNotMatch(await restore("plain=copy"), /still exists/);
+  await run(cluster, "topics delete aside --yes");
+  assert.doesNotMatch(await restore("mail=post"), /still exists/);
+});

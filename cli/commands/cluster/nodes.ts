@@ -39,6 +39,7 @@ import {
   describeAbsentVoters,
   describeOvercount,
   describeRestartRisks,
+  describeUnfitLeader,
   describeUnfitSuccessors,
 } from "./successors.ts";
 
@@ -66,6 +67,7 @@ export function transferLeaderCommand(): AnyCommand {
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
       const { to, log } = cmd.opts();
+      const snapshot = await tryTakeSnapshot(options);
       const leader = await withClient(options, async (client) => {
         const members = await client.members().catch((error) => {
           if (isProglogError(error, "permission_denied")) return [];
@@ -83,6 +85,11 @@ export function transferLeaderCommand(): AnyCommand {
         }
         return leader;
       });
+      if (snapshot !== undefined) {
+        printRisks(
+          describeUnfitLeader(snapshot, leader.leaderName, Date.now()),
+        );
+      }
       if (options.json) {
         const { leaderId: id, leaderName: name } = leader;
         printJson({ leader: { id, name } });
@@ -200,15 +207,18 @@ async function warnOfStop(
 ): Promise<string | undefined> {
   const snapshot = await tryTakeSnapshot(options);
   if (snapshot === undefined) return undefined;
-  const warnings = [
+  printRisks([
     ...describeRestartRisks(snapshot, drained),
     ...describeAbsentVoters(snapshot, drained),
     ...describeUnfitSuccessors(snapshot, drained, Date.now()),
-  ];
-  for (const text of warnings) {
+  ]);
+  return describeOvercount(snapshot, plan, drained);
+}
+
+function printRisks(risks: readonly string[]): void {
+  for (const text of risks) {
     printNotice(`warning: ${text}; see \`proglog doctor\``);
   }
-  return describeOvercount(snapshot, plan, drained);
 }
 
 /** Takes a snapshot of the cluster. It resolves to undefined if that fails or takes too long. */

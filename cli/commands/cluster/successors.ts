@@ -1,6 +1,9 @@
-/** Finds the risks of stopping a drained node: it may not return, or no fit node may take over. */
+/** Finds the risks of a drain or a transfer: the node may not return, or an unfit one may lead. */
 import type { Plan } from "../../../net/client/mod.ts";
-import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
+import type {
+  ClusterSnapshot,
+  NodeSnapshot,
+} from "../../shared/cluster_snapshot.ts";
 import { hasFullDisk, isDrained } from "../../shared/node_problems.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 import { findLowerLimits } from "../monitor/retention_notices.ts";
@@ -36,22 +39,43 @@ export function describeUnfitSuccessors(
   drained: string,
   nowMs: number,
 ): string[] {
-  const wrongClocks = findWrongClocks(nodes, nowMs);
   return nodes.filter(({ name }) => name !== drained).flatMap((node) => {
-    const problems = [
-      node.status?.storage?.accessError &&
-      "it cannot use the archive, so the backup would stop",
-      node.status && hasFullDisk(node.status) &&
-      "its disk is full, so writes would fail",
-      wrongClocks.get(node),
-      ...findLowerLimits(node, nodes).map(({ problem }) =>
-        `${problem}, so it may delete records`
-      ),
-    ];
-    return problems.filter(Boolean).map((problem) =>
+    const problems = listLeaderProblems(node, nodes, nowMs);
+    if (node.status && hasFullDisk(node.status)) {
+      problems.push("its disk is full, so writes would fail");
+    }
+    return problems.map((problem) =>
       `${node.name} may become the leader, but ${problem}`
     );
   });
+}
+
+/** Returns a warning for each problem of the node that has taken over since a snapshot. */
+export function describeUnfitLeader(
+  { nodes }: ClusterSnapshot,
+  leader: string,
+  nowMs: number,
+): string[] {
+  return nodes.filter(({ name }) => name === leader)
+    .flatMap((node) => listLeaderProblems(node, nodes, nowMs))
+    .map((problem) => `${leader} now leads, but ${problem}`);
+}
+
+/** Returns the problems that do harm while a node leads, other than a full disk. */
+function listLeaderProblems(
+  node: NodeSnapshot,
+  nodes: readonly NodeSnapshot[],
+  nowMs: number,
+): string[] {
+  return [
+    node.status?.storage?.accessError
+      ? "it cannot use the archive, so the backup would stop"
+      : [],
+    findWrongClocks(nodes, nowMs).get(node) ?? [],
+    findLowerLimits(node, nodes).map(({ problem }) =>
+      `${problem}, so it may delete records`
+    ),
+  ].flat();
 }
 
 /**

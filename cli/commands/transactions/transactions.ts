@@ -1,7 +1,7 @@
 /** `proglog cluster transactions`: lists and aborts the open transactions of Kafka producers. */
 import { escapeInvisible } from "../../../core/names.ts";
 import { formatDuration } from "../../../core/text/units.ts";
-import { formatBoundedAge } from "../../../core/timing/age.ts";
+import { type Age, formatBoundedAge } from "../../../core/timing/age.ts";
 import type { OpenTransactionInfo } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import type { AnyCommand } from "../../options/commander.ts";
@@ -58,7 +58,10 @@ function listCommand(): AnyCommand {
     // The leader reports an age of 0 for a start in its future.
     const ages = open.map(({ ageMs }) => ({ ageMs, ageMinMs: ageMs }));
     const skewMs = await checkAges(options, ages);
-    if (options.json) return printJson({ transactions: open.map(toJson) });
+    if (options.json) {
+      const transactions = open.map((it) => toJson(boundOpenAge(it, skewMs)));
+      return printJson({ transactions });
+    }
     formatTransactions(open, skewMs).forEach(printLine);
   });
 }
@@ -103,7 +106,8 @@ function formatTransactions(
   const rows = open.map((transaction) => [
     transaction.id,
     transaction.owner ?? "-",
-    formatAge(transaction, skewMs),
+    formatBoundedAge(boundOpenAge(transaction, skewMs), formatDuration) ??
+      "unknown",
     formatInterval(transaction.timeoutMs),
     `${transaction.records}`,
     `${transaction.withheldRecords}`,
@@ -128,11 +132,13 @@ function formatTransactions(
   });
 }
 
-/** Formats the age of a transaction, or its lower bound if the leader's clock is wrong. */
-function formatAge({ ageMs }: OpenTransactionInfo, skewMs: number): string {
-  if (skewMs === 0) return formatDuration(ageMs);
-  const age = boundAge({ ageMs, ageMinMs: ageMs }, skewMs);
-  return formatBoundedAge(age, formatDuration) ?? "unknown";
+/** Returns a transaction with a lower bound on its age if the leader's clock is wrong. */
+function boundOpenAge(
+  transaction: OpenTransactionInfo,
+  skewMs: number,
+): OpenTransactionInfo & Age {
+  if (skewMs === 0) return transaction;
+  return boundAge({ ...transaction, ageMinMs: transaction.ageMs }, skewMs);
 }
 
 /** Formats the topics to which a transaction has written. */

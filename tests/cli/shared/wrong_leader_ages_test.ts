@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { boundAge } from "../../../cli/shared/skewed_ages.ts";
 import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
 import { until, Workspace } from "../../e2e/support/process.ts";
+import { KAFKA_LOOPBACK, KafkaClient } from "../../support/kafka_client.ts";
+import { TransactionalProducer } from "../../support/transactional_producer.ts";
 import { TestCluster } from "../support/cluster.ts";
 
 Deno.test("boundAge() returns a lower bound that holds whichever clock has dated the start", () => {
@@ -20,6 +22,7 @@ Deno.test("listings do not count the error of the leader's clock as age", () =>
     await using leader = await TestCluster.start({
       nodeName: "a",
       bootstrap: true,
+      kafkaAddress: KAFKA_LOOPBACK,
       bindAddress: { host: "127.0.0.1", port: 0 },
     });
     const run = async (line: string) => {
@@ -38,11 +41,20 @@ Deno.test("listings do not count the error of the leader's clock as age", () =>
     await run("queues set mail");
     await run("produce -t mail --delay 1d later");
     await run("produce -t mail now");
+    await run("topics create orders");
+    await using kafka = await KafkaClient.connect(leader.kafkaPort);
+    const producer = await TransactionalProducer.start(kafka, "import");
+    await producer.send({ topic: "orders" }, ["first"]);
 
     const { now } = Date;
     using cleanup = new DisposableStack();
     cleanup.defer(() => Date.now = now);
     Date.now = () => now() + 3 * DAY_MS;
+    const { transactions } = JSON.parse(
+      (await run("cluster transactions --json")).out,
+    );
+    assert.ok(transactions[0].age_min_ms < HOUR_MS);
+    assert.ok(transactions[0].age_ms < HOUR_MS);
     const listings = [
       "queues",
       "groups",
@@ -72,4 +84,10 @@ Deno.test("listings do not count the error of the leader's clock as age", () =>
         /delayed jobs and retries start early, because a leads and its clock is 3 d ahead/,
       );
     }
+
+    assert.equal((await run("cluster transfer-leader --to b")).err, "");
+    assert.match(
+      (await run("cluster transfer-leader --to a")).err,
+      /a now leads, but its clock is 3 d ahead/,
+    );
   }, { commands: "process" }));

@@ -153,14 +153,12 @@ export function* checkNodeStatus(
 function formatLogNames(logs: readonly string[], count: number): string {
   const partitions = logs.map((log) => parsePartition(log));
   const byTopic = Map.groupBy(partitions, ({ topic }) => topic);
-  // Beside another partition of its topic, partition 0 needs its number.
-  const names = partitions.map((partition) =>
-    describePartition({
-      ...partition,
-      partitionCount: byTopic.get(partition.topic)!.length,
-    })
-  );
-  return formatNames(names, count);
+  const names = [...byTopic].map(([topic, ofTopic]) => {
+    if (ofTopic.length === 1) return describePartition(ofTopic[0]!);
+    const numbers = ofTopic.map((it) => it.partition).sort((a, b) => a - b);
+    return `partitions ${numbers.join(", ")} of topic ${topic}`;
+  });
+  return formatNames(names, names.length + count - logs.length);
 }
 
 function isFollower({ logs }: Status): boolean {

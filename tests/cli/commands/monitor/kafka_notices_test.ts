@@ -105,7 +105,7 @@ Deno.test("listKafkaNotices() names a transaction that stops readers before it i
   };
   assert.match(
     list(45_000).join(),
-    /"import" .* 45 s: it withholds 146 records .* partition 0 of topic orders, partition 1 /,
+    /"import" .* 45 s: it withholds 146 records .* partitions 0, 1 of topic orders, /,
   );
   assert.deepEqual([list(500), list(600_000)], [[], []]);
 });

@@ -2,7 +2,10 @@
 import { formatDuration } from "../../../core/text/units.ts";
 import { DAY_MS, MINUTE_MS } from "../../../core/timing/time.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
-import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
+import type {
+  ClusterSnapshot,
+  NodeSnapshot,
+} from "../../shared/cluster_snapshot.ts";
 import { findWrongClocks, formatSkew } from "../../shared/wrong_clocks.ts";
 import type { Diagnosis } from "./diagnoses.ts";
 import type { TimelineEvent } from "./timeline.ts";
@@ -53,7 +56,7 @@ export function checkClockSteps(
       .filter(({ endMs }) => endMs >= nowMs - STEP_AGE_MAX_MS)
       .filter((period) => mayHaveLed(node, events, period))
       .slice(0, PERIODS_MAX)
-      .map((period) => toNotice(node.name, period, nowMs))
+      .map((period) => toNotice(node, period, { events, nowMs }))
   );
 }
 
@@ -78,7 +81,7 @@ function listSkewedPeriods(
  * last election before the end of the period, only a node that has stayed a follower has not.
  */
 function mayHaveLed(
-  { name, role }: ClusterSnapshot["nodes"][number],
+  { name, role }: NodeSnapshot,
   events: readonly TimelineEvent[],
   { startMs, endMs }: SkewedPeriod,
 ): boolean {
@@ -92,25 +95,41 @@ function mayHaveLed(
     .some(({ fields }) => fields["leader"] === name);
 }
 
+/** Reports whether a node leads, and has seen no other leader since a time. */
+function hasLedSince(
+  { name, role }: NodeSnapshot,
+  events: readonly TimelineEvent[],
+  sinceMs: number,
+): boolean {
+  return role === "leader" &&
+    !events.some(({ node, message, timeMs, fields }) =>
+      node === name && message === LOG_MESSAGES.leaderChanged &&
+      timeMs > sinceMs && fields["leader"] !== name
+    );
+}
+
 /** Returns the notice about a leader's period. A suspension looks like a clock that was behind. */
 function toNotice(
-  name: string,
+  node: NodeSnapshot,
   { startMs, endMs, aheadMs }: SkewedPeriod,
-  nowMs: number,
+  { events, nowMs }: {
+    readonly events: readonly TimelineEvent[];
+    readonly nowMs: number;
+  },
 ): Diagnosis {
   const age = formatDuration(Math.max(0, nowMs - endMs));
   const alternative = aheadMs < 0 && startMs === -Infinity
     ? ", or its machine was suspended"
     : "";
-  const stepBackRemedy = aheadMs > 0
-    ? "If it has led ever since, jobs that became ready early still run early, until you run `proglog cluster transfer-leader`. "
+  const stepBackRemedy = aheadMs > 0 && hasLedSince(node, events, endMs)
+    ? "Jobs that became ready early still run early, until you run `proglog cluster transfer-leader`. "
     : "";
   return {
-    observation: `${name}: it may have led while its clock was ${
+    observation: `${node.name}: it may have led while its clock was ${
       formatSkew(aheadMs)
     } its current setting, until ${age} ago${alternative}. Delayed jobs and retries may have started early or late, and schedules may have skipped occurrences or run them early`,
     remedy:
-      `${stepBackRemedy}See the steps with \`proglog doctor history\`, and check the runs with \`proglog queues schedule TOPIC\` and \`proglog queues jobs TOPIC --state done\``,
+      `${stepBackRemedy}See the steps with \`proglog doctor history\`, and check the runs with \`proglog queues schedule TOPIC\` and \`proglog queues jobs TOPIC --state done\`. This notice ends a day after the step`,
     isNotice: true,
   };
 }

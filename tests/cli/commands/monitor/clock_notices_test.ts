@@ -61,3 +61,15 @@ for (const [name, { events, expected }] of Object.entries(ROWS)) {
     assert.match(notices.map((it) => it.observation).join("\n"), expected);
   });
 }
+
+Deno.test("checkClockSteps() recommends a transfer only while the node has kept its leadership", () => {
+  const recommends = (role: string, ...later: object[]) => {
+    const events = [elect(9, "a"), step(5, DAY_MS), step(4, -DAY_MS), ...later];
+    const nodes = [{ name: "a", role }];
+    const [{ remedy }] = checkClockSteps({ nodes }, events, NOW_MS);
+    return remedy.includes("transfer-leader");
+  };
+  assert.equal(recommends("leader"), true);
+  assert.equal(recommends("voter", elect(3, "b")), false);
+  assert.equal(recommends("leader", elect(3, "b"), elect(2, "a")), false);
+});

@@ -72,6 +72,9 @@ export function listKafkaNotices(nodes: readonly NodeReport[]): string[] {
   ];
 }
 
+/** The summary of the condition that `hasWaitingClients` reports. */
+export const WAITING_CLIENTS = "clients wait for a topic or a transaction";
+
 /** Reports whether clients wait for a missing topic, or for a transaction that stays open. */
 export function hasWaitingClients(nodes: readonly NodeReport[]): boolean {
   return nodes.some(({ status }) =>

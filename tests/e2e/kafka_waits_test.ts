@@ -36,6 +36,10 @@ Deno.test("health names waiting Kafka clients and --kafka-defaults, and still su
     out,
     /transaction "billing" in topic "orders".* --kafka-defaults to serve/,
   );
+  assert.match(
+    (await cluster.run(["doctor"])).out,
+    /^clients wait for a topic or a transaction; read the notices below\n/,
+  );
   await producer.abort();
   await cluster.create("missing");
   assert.doesNotMatch((await cluster.run(["health"])).out, /Kafka/);

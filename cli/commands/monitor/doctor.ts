@@ -15,6 +15,7 @@ import { getEnv } from "../../../net/os/process.ts";
 import {
   hasWaitingClients,
   listKafkaNotices,
+  WAITING_CLIENTS,
 } from "../../shared/kafka_notices.ts";
 import { listAccessNotices } from "./access_notices.ts";
 import { checkClockSteps, listClockNotices } from "./clock_notices.ts";
@@ -83,6 +84,8 @@ interface ClusterReport {
   readonly diagnoses: readonly Diagnosis[];
   /** Whether the user's permissions have excluded topics or queues from the checks. */
   readonly isPartial?: boolean;
+  /** Whether clients wait for a topic or a transaction, which only a notice reports. */
+  readonly hasWaitingClients?: boolean;
   /** The most recent incidents; only deletions if the cluster is healthy. */
   readonly incidents: readonly Explanation[];
   /** The kinds of incidents that were selected. */
@@ -242,6 +245,7 @@ async function checkCluster(
     return {
       isReachable: true,
       isPartial: permissionNotice !== undefined,
+      hasWaitingClients: hasWaitingClients(snapshot.nodes),
       diagnoses: [
         ...healthDiagnoses,
         ...nodeDiagnoses,
@@ -350,23 +354,18 @@ function isOk({ remedy, isNotice = false }: Diagnosis): boolean {
 
 /** Formats the problems, the notices, the recent incidents, and then the passed checks. */
 function formatReport(
-  { diagnoses, incidents, incidentScope, isPartial }: ClusterReport,
+  report: ClusterReport,
   localDiagnoses: readonly Diagnosis[],
 ): Line[] {
+  const { diagnoses, incidents, incidentScope } = report;
   const all = [...diagnoses, ...localDiagnoses];
   const problems = all.filter((diagnosis) => !isOk(diagnosis));
   const notices = all.filter(({ isNotice }) => isNotice);
   const passed = all.filter(({ remedy, isNotice }) => !remedy && !isNotice);
-  const scope = isPartial ? " in what you are permitted to see" : "";
-  // A notice may concern a client that cannot work, so the headline points to it.
-  const headline: Line = notices.length === 0
-    ? { text: `no problems found${scope}`, color: "green" }
-    : {
-      text: `no problems found${scope}, but read the notices below`,
-      color: "yellow",
-    };
   const sections: Line[][] = [
-    problems.length === 0 ? [headline] : problems.flatMap(formatDiagnosis),
+    problems.length === 0
+      ? [formatHeadline(report, notices.length > 0)]
+      : problems.flatMap(formatDiagnosis),
     notices.flatMap(formatDiagnosis),
     incidents.length === 0 ? [] : [
       {
@@ -406,4 +405,20 @@ function findCertificateDirectory(
     dirname(dirname(caFile)) === resolve(directory, CONTEXTS_DIRECTORY);
   const isFromAgent = optionSource(command, "tlsCaFile") === "agent";
   return isInvited || isFromAgent ? dirname(caFile) : directory;
+}
+
+/** Formats the first line of a report without problems. */
+function formatHeadline(report: ClusterReport, hasNotices: boolean): Line {
+  if (report.hasWaitingClients) {
+    return {
+      text: `${WAITING_CLIENTS}; read the notices below`,
+      color: "yellow",
+    };
+  }
+  const scope = report.isPartial ? " in what you are permitted to see" : "";
+  const text = `no problems found${scope}`;
+  // A notice may concern a client that cannot work, so the headline points to it.
+  return hasNotices
+    ? { text: `${text}, but read the notices below`, color: "yellow" }
+    : { text, color: "green" };
 }

@@ -70,7 +70,10 @@ import {
   countSpareVoters,
   getChainExpiryMs,
 } from "../../shared/node_problems.ts";
-import { hasWaitingClients } from "../../shared/kafka_notices.ts";
+import {
+  hasWaitingClients,
+  WAITING_CLIENTS,
+} from "../../shared/kafka_notices.ts";
 import { formatFaultTolerance } from "../../text/units.ts";
 import { type Line, printLines, wrapLine } from "../../terminal/lines.ts";
 import { findClusterStorage } from "./storage_findings.ts";
@@ -431,7 +434,7 @@ export function formatVerdict(
   }
   if (hasWaitingClients(nodes)) {
     return {
-      text: `healthy, but clients wait for a topic or a transaction; ${advice}`,
+      text: `healthy, but ${WAITING_CLIENTS}; ${advice}`,
       color: "yellow",
     };
   }

@@ -1,6 +1,9 @@
 /** Summarizes the health of the cluster in one sentence for the page header. */
 import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
-import { hasWaitingClients } from "../../shared/kafka_notices.ts";
+import {
+  hasWaitingClients,
+  WAITING_CLIENTS,
+} from "../../shared/kafka_notices.ts";
 import { findSettingDifferences } from "../../shared/setting_differences.ts";
 import {
   checkNodeStatus,
@@ -158,7 +161,7 @@ export function summarizeHealth(
     ? "The node is up"
     : `All ${nodes.length} nodes are up`;
   if (hasWaitingClients(nodes)) {
-    const text = `${upText}, but clients wait for a topic or a transaction`;
+    const text = `${upText}, but ${WAITING_CLIENTS}`;
     return { kind: "warn", text };
   }
   return summarizeQueues(cluster, upText) ??

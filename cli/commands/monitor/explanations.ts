@@ -11,7 +11,10 @@ import { explainStorage } from "./storage_explanations.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 import type { Explanation } from "./explanation.ts";
 import { toLeaderChange } from "./election_causes.ts";
-import { explainLeaderChange } from "./leader_change_explanations.ts";
+import {
+  explainEarliestElection,
+  explainLeaderChange,
+} from "./leader_change_explanations.ts";
 import {
   explainClockSteps,
   explainRejectedAppends,
@@ -28,9 +31,11 @@ export function explain(merged: Timeline): Explanation[] {
   const terms = findLeaderTerms(timeline.events);
   const changes = terms.flatMap((term, n) => {
     const previous = terms[n - 1];
-    return previous === undefined ? [] : explainLeaderChange(
-      toLeaderChange({ previous, current: term }, timeline),
-    );
+    return previous === undefined
+      ? explainEarliestElection(term, timeline.events)
+      : explainLeaderChange(
+        toLeaderChange({ previous, current: term }, timeline),
+      );
   });
   const explained = new Set(changes.flatMap(({ evidence }) => evidence));
   const stalls = explainStalls(timeline.events).filter(({ evidence }) =>

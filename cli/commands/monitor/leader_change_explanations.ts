@@ -4,6 +4,7 @@
  */
 import { majority } from "../../../core/raft/quorum.ts";
 import { formatDuration } from "../../../core/text/units.ts";
+import { SECOND_MS } from "../../../core/timing/time.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import {
   type CauseWithEvidence,
@@ -18,11 +19,14 @@ import {
   describeDepartures,
   findDepartures,
   findWitnessedMs,
+  type LeaderTerm,
 } from "./leaderless_periods.ts";
 import type { TimelineEvent } from "./timeline.ts";
 
 /** The shortest period without a leader that is an incident of its own. */
 const LEADERLESS_MIN_MS = 5_000;
+/** The earliest term that can have a leader. The first configuration takes term 1. */
+const FIRST_TERM = 2;
 
 /** Explains an election, and the period without a leader before it if that was long. */
 export function explainLeaderChange(change: LeaderChange): Explanation[] {
@@ -40,6 +44,37 @@ export function explainLeaderChange(change: LeaderChange): Explanation[] {
     }`,
     ...findLeaderlessCause(change, loss),
   }, explainElection(change)];
+}
+
+/**
+ * Explains the election of the earliest term in the events, unless it has formed the cluster.
+ * Only the winner's own event proves an election: a follower also logs an old leader.
+ */
+export function explainEarliestElection(
+  { leader, term }: LeaderTerm,
+  events: readonly TimelineEvent[],
+): Explanation[] {
+  const win = events.find(({ node, message, fields }) =>
+    node === leader && message === LOG_MESSAGES.leaderChanged &&
+    Number(fields["term"]) === term
+  );
+  if (win === undefined || term <= FIRST_TERM) return [];
+  // A sole voter elects itself while it opens its log.
+  const starts = events.filter(({ message, timeMs }) =>
+    message === LOG_MESSAGES.openedLog && timeMs <= win.timeMs + SECOND_MS
+  );
+  const start = starts.find(({ node }) => node === leader);
+  if (start?.fields["last_index"] === 0) return [];
+  const names = starts.map(({ node }) => node).sort().join(" and ");
+  return [{
+    timeMs: win.timeMs,
+    incident: `${leader} was elected (term ${term})`,
+    cause: start === undefined
+      ? "the log lines do not reach back to the previous leader"
+      : `${names} started, and found no leader. Only the agents' logs show what happened before`,
+    ...start === undefined && { isCauseUnknown: true },
+    evidence: [...starts, win].sort((a, b) => a.timeMs - b.timeMs),
+  }];
 }
 
 /** Explains an election, and names the winner's predecessor if it is known. */

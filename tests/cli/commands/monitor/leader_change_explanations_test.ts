@@ -80,3 +80,33 @@ Deno.test("explain() does not take old gossip about a shutdown for the cause of 
   ], { a: -1, b: -30, c: -1 });
   assert.match(election.cause, /^a was running/);
 });
+
+Deno.test("explain() lists the first election in the log lines, unless it has formed the cluster", () => {
+  const list = (...lines: Line[]) => {
+    const events = lines.map(([atS, node, message, fields = {}]) => (
+      { timeMs: atS * 1_000, node, message, fields }
+    ));
+    return explain({ events, startedMs: new Map() })
+      .map(({ incident, cause }) => `${incident}: ${cause}`).join("\n");
+  };
+  const start = (node: string, lastIndex: number): Line => [
+    1,
+    node,
+    "opened log",
+    { node_id: `id of ${node}`, last_index: lastIndex },
+  ];
+  const learn = (node: string): Line => [
+    2,
+    node,
+    "leader changed",
+    { leader: "b", term: 10 },
+  ];
+  assert.match(
+    list(start("a", 90), start("b", 90), learn("a"), learn("b")),
+    /^b was elected \(term 10\): a and b started, and found no leader/,
+  );
+  assert.match(list(learn("b")), /^b was elected \(term 10\): .* reach back/);
+  assert.equal(list(start("b", 0), learn("b")), "");
+  // A follower also logs a leader that was elected long ago.
+  assert.equal(list(start("a", 90), learn("a")), "");
+});

@@ -95,7 +95,7 @@ function getFailureAdvice(failure: string): string | undefined {
   const [, seed = "", reason = ""] = /^(\S+): (.*)$/s.exec(failure) ?? [];
   if (reason.includes("ECONNREFUSED")) {
     if (/^(127\.|\[::1\])/.test(seed)) return undefined;
-    return `no agent listens at ${seed}. An agent listens on loopback by default: on that machine, restart it with --bind-addr ${seed} and a certificate that names that address, and add --bootstrap if the cluster is new`;
+    return `no agent listens at ${seed}: start the agent on that machine. If it is running, it may listen on loopback, which is the default: restart it with --bind-addr ${seed} and a certificate that names that address, and add --bootstrap if the cluster is new`;
   }
   if (/timed out|EHOSTUNREACH/.test(reason)) {
     return `${seed} does not respond: check the address, and open the port for TCP and UDP on that machine`;

@@ -178,7 +178,7 @@ Deno.test("JoinProgress logs joined once, after a seed has responded and a peer 
 Deno.test("JoinProgress names the likely cause of a failure", () => {
   const rows = {
     "connect ECONNREFUSED 10.0.0.1:8401":
-      /restart it with --bind-addr 10.0.0.1:8401/,
+      /start the agent on that machine.* restart it with --bind-addr 10.0.0.1:8401/,
     "timed out": /open the port/,
     "closed": /8401 by default, not 8400/,
     "no key opens the message": /the same gossip.key/,

@@ -37,7 +37,8 @@ import {
   runRemoval,
   toChanges,
 } from "./change.ts";
-import { listEntries, printListing } from "./entries.ts";
+import { type InfoOf, listEntries, printListing } from "./entries.ts";
+import { formatRule } from "./rules_file.ts";
 
 const PRINCIPAL_HELP =
   "a user, role:NAME, *anonymous for plaintext Kafka clients, or * for everyone else";
@@ -67,6 +68,21 @@ function buildGrants(
   }));
 }
 
+/** Resolves to the grants and denials of one principal, or of all. */
+async function listGrants(
+  command: ClientCommand,
+  selected: Principal | undefined,
+): Promise<InfoOf<"grant">[]> {
+  const grants = await listEntries(command, {
+    kinds: ["grant"],
+    ...(selected?.kind === "user" && { subject: selected.name }),
+    ...(selected?.kind === "role" && { role: selected.name }),
+  });
+  return grants.filter(({ principal }) =>
+    !selected || principal.kind === selected.kind
+  );
+}
+
 /** Creates the `access list` command. */
 export function listCommand(): AnyCommand {
   return addClientOptions(defineCommand("list", {
@@ -74,16 +90,9 @@ export function listCommand(): AnyCommand {
     examples: ["proglog access list", "proglog access list role:analysts"],
   })).argument("[principal]", PRINCIPAL_HELP, readPrincipal).action(
     async (selected, _, command) => {
-      const grants = await listEntries(command, {
-        kinds: ["grant"],
-        ...(selected?.kind === "user" && { subject: selected.name }),
-        ...(selected?.kind === "role" && { role: selected.name }),
-      });
       printListing(command, {
         name: "grants",
-        items: grants.filter(({ principal }) =>
-          !selected || principal.kind === selected.kind
-        ),
+        items: await listGrants(command, selected),
         columns: {
           EFFECT: ({ effect }) => effect,
           PRINCIPAL: ({ principal }) => formatPrincipal(principal),
@@ -199,15 +208,36 @@ export function revokeCommand(): AnyCommand {
         new Option("--denial", "remove denials instead of grants"),
       ),
     )
-    .action((principal, permissions, { denial }, command) =>
-      runRemoval(
+    .action(async (principal, permissions, { denial }, command) => {
+      if (!denial) await warnOfKeptDenials(command, principal, permissions);
+      await runRemoval(
         command,
         toChanges(
           "remove",
           buildGrants(denial ? "deny" : "allow", principal, permissions),
         ),
-      )
-    );
+      );
+    });
+}
+
+/** Warns of each denial that matches a revoked grant, because the user may mean to undo it. */
+async function warnOfKeptDenials(
+  command: ClientCommand,
+  principal: Principal,
+  permissions: readonly Permission[],
+): Promise<void> {
+  const stored = await listGrants(command, principal).catch((error) => {
+    // The change itself reports the permission that it needs.
+    if (!isProglogError(error, "permission_denied")) throw error;
+    return [];
+  });
+  const rules = new Set(stored.map(formatRule));
+  for (
+    const rule of buildGrants("deny", principal, permissions).map(formatRule)
+  ) {
+    if (!rules.has(rule)) continue;
+    printNotice(`"${rule}" stays; to remove it, pass --denial`);
+  }
 }
 
 /** Creates the `access grants-only` command. */

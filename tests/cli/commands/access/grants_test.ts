@@ -17,3 +17,15 @@ Deno.test("access grant warns if a denial overrides the grant", () =>
       assert.deepEqual([code, err], [0, ""]);
     }
   }));
+
+Deno.test("access revoke names a denial that it leaves in place", () =>
+  withSecureCluster(async ({ expect, run }) => {
+    await expect("users create shop --grant produce:pay", /added/);
+    await expect("access deny shop produce:pay --yes", /added/);
+    const revoke = "access revoke shop produce:pay --yes";
+    const note = /"deny shop produce:pay" stays; to remove it, pass --denial/;
+    await expect(revoke, note);
+    await expect(revoke, note, { code: 1 });
+    assert.doesNotMatch((await run(`${revoke} --denial`)).err, note);
+    assert.doesNotMatch((await run(revoke)).err, note);
+  }));

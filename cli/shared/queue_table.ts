@@ -87,6 +87,14 @@ export function formatStoredQueueTable(
   });
 }
 
+/** Sorts queues by the age of their oldest job, oldest first. */
+export function sortByOldestJob<T extends QueueInfo>(
+  queues: readonly T[],
+): T[] {
+  const getAgeMs = ({ oldest }: QueueInfo): number => oldest?.ageMs ?? -1;
+  return queues.toSorted((a, b) => getAgeMs(b) - getAgeMs(a));
+}
+
 /** The columns of a table that name a queue. */
 interface NameColumns {
   readonly headings: readonly string[];
@@ -98,8 +106,7 @@ function formatQueues(
   width: number,
   { headings, toCells }: NameColumns,
 ): string[] {
-  const oldestAgeMs = ({ oldest }: QueueInfo) => oldest?.ageMs ?? -1;
-  const sorted = queues.toSorted((a, b) => oldestAgeMs(b) - oldestAgeMs(a));
+  const sorted = sortByOldestJob(queues);
   const rows = [
     [...headings, ...STATE_HEADINGS],
     ...sorted.map((info) => [...toCells(info), ...toStateCells(info)]),

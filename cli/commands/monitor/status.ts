@@ -60,6 +60,7 @@ import {
   formatQueueTable,
   listQueues,
   queueToJson,
+  sortByOldestJob,
 } from "../../shared/queue_table.ts";
 import { findQueueProblems } from "../../shared/queue_findings.ts";
 import { findPermissionNotice } from "./permission_notice.ts";
@@ -356,17 +357,21 @@ function formatTopicSection(
 }
 
 /**
- * Formats a blank line and a table of the `QUEUES_MAX` queues that have the
- * oldest jobs.
+ * Formats a blank line and a table of `QUEUES_MAX` queues: those that need attention, and
+ * then those with the oldest jobs.
  */
 function formatQueueSection(
   queues: readonly QueueInfo[],
   width: number,
 ): Line[] {
   if (queues.length === 0) return [];
-  const [heading = "", ...rows] = formatQueueTable(queues, width);
-  const shown = rows.slice(0, QUEUES_MAX);
-  const omittedCount = rows.length - shown.length;
+  const { urgent = [], other = [] } = Object.groupBy(
+    sortByOldestJob(queues),
+    (queue) => needsAttention(queue) ? "urgent" : "other",
+  );
+  const selected = [...urgent, ...other].slice(0, QUEUES_MAX);
+  const [heading = "", ...shown] = formatQueueTable(selected, width);
+  const omittedCount = queues.length - selected.length;
   return [
     { text: "" },
     { text: heading, color: "dim" },
@@ -375,6 +380,11 @@ function formatQueueSection(
       ? [{ text: `and ${omittedCount} more: proglog queues` }]
       : []),
   ];
+}
+
+/** Reports whether a queue has a problem that the verdict mentions. */
+function needsAttention(queue: QueueInfo): boolean {
+  return findQueueProblems(queue).some(({ kind }) => kind !== "deleted_jobs");
 }
 
 /** Formats a finding as a line, colored by severity. */
@@ -438,9 +448,7 @@ export function formatVerdict(
       color: "yellow",
     };
   }
-  const hasQueueProblem = queues.flatMap(findQueueProblems)
-    .some(({ kind }) => kind !== "deleted_jobs");
-  return hasQueueProblem
+  return queues.some(needsAttention)
     ? {
       text: `healthy, but a queue needs attention; ${advice}`,
       color: "yellow",

@@ -30,7 +30,7 @@ import type { LeaderQueue } from "../leader_queue.ts";
 import { SUPERSEDED_DUE_MS } from "../outcomes/superseded_jobs.ts";
 import { JobStore } from "../store/job_store.ts";
 
-/** The time after which a stored job should have returned if the workers keep up. */
+/** The time after which a stored job should have returned if there are workers, and they keep up. */
 const OVERDUE_MS = 500;
 
 /** Maximum number of ready jobs, and of blocked ones, whose due times a search for the oldest job compares. */
@@ -103,11 +103,9 @@ export function countJobs(
     .filter((offset) => offset < log.lowestOffset && !finished.has(offset))
     .length;
   // Each timer of a run that is overdue may be due, and only its pages could tell.
+  const overdueAtMs = queue?.workerCount ? nowMs - OVERDUE_MS : nowMs;
   const maybeDueCount = store.summary.runs
-    .reduce(
-      (sum, run) => run.dueMs < nowMs - OVERDUE_MS ? sum + run.count : sum,
-      0,
-    );
+    .reduce((sum, run) => run.dueMs <= overdueAtMs ? sum + run.count : sum, 0);
   const storedDelayedCount = Math.max(0, store.summary.delayed - maybeDueCount);
   const postponedCount = state.failed.values().reduce(
     (sum, { attempts, dueMs }) => sum + Number(attempts === 0 && dueMs > nowMs),

@@ -1,0 +1,37 @@
+/** Tests the rows of queues in `queues` and `status`. */
+import assert from "node:assert/strict";
+import { TestCluster } from "../../support/cluster.ts";
+
+async function run(cluster: TestCluster, ...lines: string[]): Promise<string> {
+  let output = "";
+  for (const line of lines) {
+    const { code, out, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 0, `${line}: ${err}`);
+    output = out;
+  }
+  return output;
+}
+
+Deno.test("queues does not count a retried job as delayed while no worker takes it", async () => {
+  await using cluster = await TestCluster.start();
+  const out = await run(
+    cluster,
+    "queues set mail",
+    "produce -t mail --job-id b --delay 1h bee",
+    "queues discard mail --id b --yes",
+    "queues retry mail --id b --yes",
+    "queues --json",
+  );
+  const [{ open, delayed }] = JSON.parse(out).queues;
+  assert.deepEqual({ open, delayed }, { open: 1, delayed: 0 });
+});
+
+Deno.test("status lists a queue that needs attention before those with older jobs", async () => {
+  await using cluster = await TestCluster.start();
+  for (const topic of "abcdefg") {
+    await run(cluster, `queues set ${topic}`, `produce -t ${topic} job`);
+  }
+  const out = await run(cluster, "queues discard g 0 --yes", "status");
+  assert.match(out, /^healthy, but a queue needs attention/);
+  assert.match(out, /\nQUEUE [^]*\ng +0 +0 +0 +0 +1 [^]*and 2 more/);
+});

@@ -69,7 +69,7 @@ function listLeaderProblems(
 ): string[] {
   return [
     node.status?.storage?.accessError
-      ? "it cannot use the archive, so the backup would stop"
+      ? "it cannot use the archive, which stops the backup"
       : [],
     findWrongClocks(nodes, nowMs).get(node) ?? [],
     findLowerLimits(node, nodes).map(({ problem }) =>

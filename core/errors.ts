@@ -101,8 +101,11 @@ export function isProglogError(
  * released API.
  */
 export function outcomeOf(error: ProglogError): Outcome {
-  if (error.outcome !== undefined) return error.outcome;
-  switch (error.code) {
+  return error.outcome ?? getDefaultOutcome(error.code);
+}
+
+function getDefaultOutcome(code: ErrorCode): Outcome {
+  switch (code) {
     case "unavailable":
     case "outcome_unknown":
     case "deadline_exceeded":
@@ -136,6 +139,19 @@ export function withOutcome(
     message = omitUnknownOutcome(message);
   }
   const { details } = error;
+  return new ProglogError(code, message, { details, outcome, cause: error });
+}
+
+/**
+ * Returns the error of a write. If its outcome is unknown although its code suggests a
+ * rejection, as after a retry, it returns a copy whose message says so.
+ */
+export function stateUnknownOutcome(error: ProglogError): ProglogError {
+  const { code, details, outcome } = error;
+  if (outcome !== "unknown" || getDefaultOutcome(code) === "unknown") {
+    return error;
+  }
+  const message = UNKNOWN_OUTCOME_PREFIX + omitUnknownOutcome(error.message);
   return new ProglogError(code, message, { details, outcome, cause: error });
 }
 

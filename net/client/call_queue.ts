@@ -15,6 +15,7 @@ import {
   isProglogError,
   outcomeOf,
   type ProglogError,
+  stateUnknownOutcome,
   withOutcome,
 } from "../../core/errors.ts";
 import {
@@ -246,7 +247,10 @@ export class CallQueue<Input extends CallInput, Result> {
   #reject(count: number, error: unknown): void {
     for (const { result, mayBeApplied } of this.#calls.splice(0, count)) {
       const isUnknown = mayBeApplied && isProglogError(error);
-      result.reject(isUnknown ? withOutcome(error, "unknown") : error);
+      const failure = isUnknown ? withOutcome(error, "unknown") : error;
+      result.reject(
+        isProglogError(failure) ? stateUnknownOutcome(failure) : failure,
+      );
     }
   }
 }

@@ -105,3 +105,23 @@ Deno.test("CallQueue does not report an unknown outcome for a call that it never
     "unavailable not_done",
   ]);
 });
+
+Deno.test("CallQueue states an unknown outcome in the message if the code suggests a rejection", async () => {
+  const readMessage = (outcome: string) =>
+    new CallQueue({
+      clock: { monotonicMs: () => 0 },
+      timeoutMs: 1_000,
+      requestSizeMax: { count: 1, sizeBytes: 1 },
+      isRepeatable: "yes",
+      send: () =>
+        Promise.reject(
+          new ProglogError("not_leader", "No leader", { outcome }),
+        ),
+    }).add({ count: 1, sizeBytes: 1, isCombinable: true })
+      .catch(({ code, message }) => `${code}: ${message}`);
+  assert.equal(
+    await readMessage("unknown"),
+    "not_leader: Outcome unknown: No leader",
+  );
+  assert.equal(await readMessage("not_done"), "not_leader: No leader");
+});

@@ -47,7 +47,7 @@ export function explainClientFailure(
     return "the client does not trust this server's certificate";
   }
   if (code === "ECONNRESET") {
-    return "the client disconnected during the handshake; it may not trust this server's certificate";
+    return "the client disconnected during the handshake; its network may have failed, or it may not trust this server's certificate";
   }
   if (error.message.includes("handshake timeout")) {
     return "the handshake took too long";

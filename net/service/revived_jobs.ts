@@ -85,11 +85,12 @@ async function countRevivedJobs(
     if (key?.partition !== partition) continue;
     const { name, offset, epoch } = key;
     if (name !== queue.name || offset < toOffset) continue;
-    const isDeath = key.kind === "death" && epoch === queue.epoch;
-    if (isDeath && decodeDeath(entry).isCorrected) corrected.add(offset);
-    if (key.kind !== "outcome") continue;
-    // An outcome from before an earlier reset holds only if that reset skipped the job.
+    // An entry from before an earlier reset holds only if that reset skipped the job.
     if (epoch !== queue.epoch && offset >= queue.store.startOffset) continue;
+    if (key.kind === "death" && decodeDeath(entry).isCorrected) {
+      corrected.add(offset);
+    }
+    if (key.kind !== "outcome") continue;
     if (epoch < (outcomes.get(offset)?.epoch ?? 0)) continue;
     const isCanceled = decodeOutcome(entry).result === undefined;
     outcomes.set(offset, { epoch, isCanceled });

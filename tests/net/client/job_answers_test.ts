@@ -138,6 +138,11 @@ Deno.test("a reset knows of corrected data and of dead jobs that were replaced",
   await reset("latest");
   assert.deepEqual(await settle(queue.get("corrected")), before);
   assert.equal(before.data, undefined);
+  const second = await reset("earliest", "dry_run");
+  assert.match(second.remarks.join(), /runs 1 corrected job of/);
+  await reset("earliest");
+  const third = await reset("earliest", "dry_run");
+  assert.doesNotMatch(third.remarks.join(), /corrected/);
 });
 
 Deno.test("the answers about a job that has died twice keep its deaths apart", async () => {

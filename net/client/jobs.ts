@@ -112,6 +112,8 @@ export interface JobInfo {
   readonly isForeign?: boolean;
   /** Whether it is dead and a newer job has taken its ID, so that it cannot be retried. */
   readonly isReplaced?: boolean;
+  /** Whether `appendTimeMs` is the time of a retry, because the record has left the topic. */
+  readonly hasRetryTime?: boolean;
 }
 
 /** Selects the jobs that `Queues.jobs` lists. */
@@ -335,6 +337,7 @@ export function decodeJobInfo(job: WireJob): JobInfo {
     ...(isCanceled && { isCanceled }),
     ...(job.isForeign && { isForeign: true }),
     ...(job.isReplaced && { isReplaced: true }),
+    ...(job.hasRetryTime && { hasRetryTime: true }),
     ...(job.earlierAttempts > 0 && { earlierAttempts: job.earlierAttempts }),
   };
 }

@@ -220,6 +220,7 @@ function describeAppend(
   logs: JobLogs,
   nowMs: number,
 ): string {
+  if (job.hasRetryTime) return "retried";
   const { state, letter, appendTimeMs, record } = job;
   const hasDied = state === "dead" || state === "resolved";
   const [log, offset] = hasDied
@@ -346,6 +347,7 @@ export function jobToJson(job: JobInfo) {
     due_ms: job.dueMs ?? null,
     worker: job.worker ?? null,
     append_time_ms: job.appendTimeMs,
+    ...job.hasRetryTime && { has_retry_time: true },
     letter: job.letter ?? null,
     value_bytes: job.valueBytes,
     record: record === undefined

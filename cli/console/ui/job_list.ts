@@ -205,6 +205,7 @@ function describeAppend(
   log: LogInfo | undefined,
   nowMs: number,
 ): string {
+  if (job.hasRetryTime) return "retried";
   const hasDied = ["dead", "resolved"].includes(formatJobState(job));
   const offset = hasDied ? job.letter : job.offset;
   const event = log === undefined || offset === undefined

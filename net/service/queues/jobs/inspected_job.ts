@@ -28,6 +28,8 @@ export interface InspectedJob {
   readonly dueMs: number;
   readonly worker: string;
   readonly appendTimeMs: number;
+  /** Whether `appendTimeMs` is the time of a retry, because the record has left the log. */
+  readonly hasRetryTime?: boolean;
   /** The offset of its dead letter in the dead-letter log, if it has one. */
   readonly letter: number | undefined;
   /** The record of the job, or undefined if it was deleted. */

@@ -613,7 +613,12 @@ export class JobInspector {
       this.context,
       () => readRecord(log, job.offset),
     );
-    return scanned ? { ...job, appendTimeMs: scanned.appendTimeMs } : job;
+    if (scanned) return { ...job, appendTimeMs: scanned.appendTimeMs };
+    const { DEAD, DONE, RESOLVED } = JobState;
+    return {
+      ...job,
+      hasRetryTime: ![DEAD, DONE, RESOLVED].includes(job.state),
+    };
   }
 
   async #isReplacedAfterDeath(

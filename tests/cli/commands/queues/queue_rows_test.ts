@@ -1,4 +1,4 @@
-/** Tests the rows of queues in `queues` and `status`. */
+/** Tests what `queues` and `status` say about retried and dead jobs. */
 import assert from "node:assert/strict";
 import { TestCluster } from "../../support/cluster.ts";
 
@@ -34,4 +34,22 @@ Deno.test("status lists a queue that needs attention before those with older job
   const out = await run(cluster, "queues discard g 0 --yes", "status");
   assert.match(out, /^healthy, but a queue needs attention/);
   assert.match(out, /\nQUEUE [^]*\ng +0 +0 +0 +0 +1 [^]*and 2 more/);
+});
+
+Deno.test("queues does not present the time of a retry as the time of an add", async () => {
+  await using cluster = await TestCluster.start();
+  await run(
+    cluster,
+    "queues set mail",
+    "produce -t mail trimmed kept",
+    "queues discard mail 0 1 --yes",
+    "topics trim mail --before 1 --yes",
+    "queues retry mail --all dead --yes",
+  );
+  assert.match(await run(cluster, "queues show mail 0"), /^retried +\d/m);
+  assert.match(await run(cluster, "queues show mail 1"), /^added +\d/m);
+  assert.match(
+    await run(cluster, "queues jobs mail"),
+    /^0 +ready .* retried /m,
+  );
 });

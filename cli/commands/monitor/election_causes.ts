@@ -57,7 +57,10 @@ export interface LeaderChange {
   readonly current: LeaderTerm;
   /** The first event that shows that the previous term had lost its leader. */
   readonly loss: TimelineEvent | undefined;
-  /** The events from shortly before the loss until shortly after the election. */
+  /**
+   * The events from shortly before the loss until shortly after the election, and the
+   * earlier departures of the nodes that the old leader still lacked.
+   */
   readonly surroundingEvents: readonly TimelineEvent[];
   /** The events around the election that can be evidence of its cause. */
   readonly nearbyEvents: readonly TimelineEvent[];
@@ -75,14 +78,35 @@ export function toLeaderChange(
     previous.timeMs,
     (loss ?? current).timeMs - LOOKBACK_MS,
   );
-  const surroundingEvents = timeline.events.filter(({ timeMs }) =>
-    timeMs >= fromMs && timeMs <= current.timeMs + LOOKAHEAD_MS
-  );
+  const surroundingEvents = [
+    ...listEarlierDepartures(timeline, loss, fromMs),
+    ...timeline.events.filter(({ timeMs }) =>
+      timeMs >= fromMs && timeMs <= current.timeMs + LOOKAHEAD_MS
+    ),
+  ];
   const change = { previous, current, loss, surroundingEvents, timeline };
   const nearbyEvents = surroundingEvents.filter((event) =>
     event.timeMs <= current.timeMs || isLateReport(event, change)
   );
   return { ...change, nearbyEvents };
+}
+
+/**
+ * Returns the departures before `beforeMs` of the nodes that a leader still lacked when it
+ * lost its quorum. It omits a node that is not running now, which may have been removed.
+ */
+function listEarlierDepartures(
+  { events, startedMs }: Timeline,
+  loss: TimelineEvent | undefined,
+  beforeMs: number,
+): TimelineEvent[] {
+  if (loss?.fields["reason"] !== "quorum_lost") return [];
+  const reports = events.filter(({ node, timeMs }) =>
+    node === loss.node && timeMs <= loss.timeMs
+  );
+  return findDepartures(reports, loss.timeMs).filter(({ fields, timeMs }) =>
+    timeMs < beforeMs && startedMs.has(String(fields["member"]))
+  );
 }
 
 /**

@@ -41,7 +41,7 @@ export function explainOutages(
   const explained = new Set(elections.flatMap(({ evidence }) => evidence));
   return findOutages(timeline.events)
     .filter((outage) =>
-      hasReturnedEmpty(outage, timeline.events) ||
+      hasReturnedWithNewId(outage, timeline.events) ||
       !outage.reports.some((report) => explained.has(report))
     )
     .filter((outage) => !(isBrief(outage) && isOneSided(outage, timeline)))
@@ -135,8 +135,11 @@ function findCause(
   { events, startedMs }: Pick<Timeline, "events" | "startedMs">,
 ): { readonly cause: string; readonly isCauseUnknown?: true } {
   const { node, start, end } = outage;
-  if (hasReturnedEmpty(outage, events)) {
-    return { cause: "it stopped, and returned with an empty data directory" };
+  if (hasReturnedWithNewId(outage, events)) {
+    return {
+      cause:
+        "it stopped, and returned with an empty or a different data directory",
+    };
   }
   const stall = events.find((event) =>
     event.node === node && isStallAt(event, start.timeMs) &&
@@ -186,23 +189,36 @@ function isRelinked(
   );
 }
 
-function hasReturnedEmpty(
+/** Reports whether a second member with the name of a node was added soon after its return. */
+function hasReturnedWithNewId(
   { node, end }: Outage,
   events: readonly TimelineEvent[],
 ): boolean {
-  return end !== undefined && events.some((it) => isReplacement(it, node, end));
+  if (end === undefined) return false;
+  const admissibleMs = findLeaderKnownMs(end, events);
+  return events.some(({ message, fields, timeMs }) => {
+    if (message !== LOG_MESSAGES.membersChanged) return false;
+    const members = String(fields["members"]).split(", ");
+    return timeMs >= end.timeMs - GOSSIP_DELAY_MS &&
+      timeMs <= admissibleMs + GOSSIP_DELAY_MS &&
+      members.includes(node) && members.includes(`${node} (learner)`);
+  });
 }
 
-/** Reports whether an event adds a second member with the name of a node, soon after its return. */
-function isReplacement(
-  { message, fields, timeMs }: TimelineEvent,
-  node: string,
-  returned: TimelineEvent,
-): boolean {
-  if (message !== LOG_MESSAGES.membersChanged) return false;
-  const members = String(fields["members"]).split(", ");
-  return Math.abs(timeMs - returned.timeMs) <= GOSSIP_DELAY_MS &&
-    members.includes(node) && members.includes(`${node} (learner)`);
+/** Returns the time of an event or, if its node had no leader then, that of the next election. */
+function findLeaderKnownMs(
+  { node, timeMs }: TimelineEvent,
+  events: readonly TimelineEvent[],
+): number {
+  const { leaderChanged, steppedDown, campaigning } = LOG_MESSAGES;
+  const kinds: string[] = [leaderChanged, steppedDown, campaigning];
+  const own = events.filter((it) =>
+    it.node === node && kinds.includes(it.message)
+  );
+  const last = own.findLast((it) => it.timeMs <= timeMs);
+  if (last === undefined || last.message === leaderChanged) return timeMs;
+  return own.find((it) => it.timeMs > timeMs && it.message === leaderChanged)
+    ?.timeMs ?? timeMs;
 }
 
 function describeOutage(
@@ -215,8 +231,8 @@ function describeOutage(
   const duration = end === undefined
     ? ""
     : ` for at least ${formatDuration(end.timeMs - start.timeMs)}`;
-  const isEmptied = hasReturnedEmpty(outage, timeline.events);
-  if (start.message === MEMBER_LEFT && !isEmptied) {
+  const hasNewId = hasReturnedWithNewId(outage, timeline.events);
+  if (start.message === MEMBER_LEFT && !hasNewId) {
     const absence = end === undefined
       ? "reported as having left"
       : `away${duration}`;
@@ -228,7 +244,7 @@ function describeOutage(
       evidence,
     };
   }
-  if (isOneSided(outage, timeline) && !isEmptied) {
+  if (isOneSided(outage, timeline) && !hasNewId) {
     return {
       timeMs: start.timeMs,
       incident: `${

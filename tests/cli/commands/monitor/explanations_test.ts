@@ -529,7 +529,7 @@ Deno.test("explain() lists the outage of a follower once, and a clock that jumpe
 
   const joined = { timeMs: 62_000, node: "a", message: "members changed" };
   events.push({ ...joined, fields: { members: "a, b, c (learner), c" } });
-  assert.match(describe(0)[0], /^c was .* returned with an empty data dir/);
+  assert.match(describe(0)[0], /^c was .* returned with an empty or a diff/);
 });
 
 const HANDOVER: readonly Line[] = [
@@ -725,7 +725,7 @@ Deno.test("explain() says that a crashed leader returned with an empty data dire
     [150, "b", "member join", { member: "a" }],
     [151, "b", "members changed", { members: "a, a (learner), b, c" }],
   ], { a: 149, b: -1, c: -1 });
-  assert.match(last?.cause, /returned with an empty data directory/);
+  assert.match(last?.cause, /returned with an empty or a different data/);
 });
 
 const ISOLATED_LEADER: readonly Line[] = [

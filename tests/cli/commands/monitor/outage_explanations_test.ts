@@ -162,3 +162,28 @@ Deno.test("explain() does not take the gossip that a resumed node catches up on 
     "c stalled for at least 30 s",
   ]);
 });
+
+Deno.test("explain() counts a departure from an earlier term, and a replacement that waited for a leader", () => {
+  const explanations = explainAfterFirstElection([
+    [43, "b", "member leave", { member: "c" }],
+    [50, "b", "leader changed", { leader: "b", term: 2 }],
+    [51, "b", "member leave", { member: "a" }],
+    [53, "b", "stepped down", { reason: "quorum_lost", term: 2 }],
+    [55, "b", "member join", { member: "c" }],
+    [68, "b", "member join", { member: "a" }],
+    [69, "b", "leader changed", { leader: "b", term: 3 }],
+    [69.1, "b", "members changed", { members: "c, c (learner), a, b" }],
+  ], { a: 155, b: -1, c: 155 });
+  const text = explanations.map((it) => `${it.incident}: ${it.cause}`).join(
+    "\n",
+  );
+  assert.match(
+    text,
+    /no leader for 16 s: c and a were shut down: b had no majority/,
+  );
+  assert.match(text, /elected again \(term 3\): c and a were shut down/);
+  assert.match(
+    text,
+    /^c was .*: it stopped, and returned with an empty or a different data directory/m,
+  );
+});

@@ -107,7 +107,10 @@ async function buildReport(
   return {
     explanations: [
       ...restores.filter(isRecent),
-      ...explain(timeline).filter(isRecent),
+      // An outage may have begun before the period, and ended in it.
+      ...explain(timeline).filter((it) =>
+        isRecent(it) || it.evidence.some(isRecent)
+      ),
       ...explainTrims(timeline.events, fromMs),
       ...explainReaderChanges(timeline.events).filter(isRecent),
       ...explainDiscards(otherEvents, fromMs),

@@ -32,20 +32,52 @@ interface Outage {
 
 /**
  * Returns an explanation for each outage, except those that are the evidence of an
- * election. A node that has lost its data is always listed.
+ * election. A node that has lost its data is always listed, and so is each restart.
  */
 export function explainOutages(
   timeline: Timeline,
   elections: readonly Explanation[],
 ): Explanation[] {
   const explained = new Set(elections.flatMap(({ evidence }) => evidence));
-  return findOutages(timeline.events)
-    .filter((outage) =>
-      hasReturnedWithNewId(outage, timeline.events) ||
-      !outage.reports.some((report) => explained.has(report))
-    )
-    .filter((outage) => !(isBrief(outage) && isOneSided(outage, timeline)))
-    .map((outage) => describeOutage(outage, timeline));
+  const outages = findOutages(timeline.events)
+    .filter((outage) => !(isBrief(outage) && isOneSided(outage, timeline)));
+  const unexplained = outages.filter((outage) =>
+    hasReturnedWithNewId(outage, timeline.events) ||
+    !outage.reports.some((report) => explained.has(report))
+  );
+  const restarts = timeline.events.filter((event) =>
+    isRestart(event) && !explained.has(event) &&
+    !outages.some((outage) => endsOutage(event, outage))
+  );
+  return [
+    ...unexplained.map((outage) => describeOutage(outage, timeline)),
+    ...restarts.map(describeRestart),
+  ];
+}
+
+/** Reports whether an event is the start of a node that already has entries. */
+function isRestart({ message, fields }: TimelineEvent): boolean {
+  return message === LOG_MESSAGES.openedLog && Number(fields["last_index"]) > 0;
+}
+
+/** Reports whether a restart is part of an outage that other nodes have reported. */
+function endsOutage(
+  restart: TimelineEvent,
+  { node, start, end }: Outage,
+): boolean {
+  return restart.node === node &&
+    restart.timeMs >= start.timeMs - RESTART_DELAY_MS &&
+    restart.timeMs <= (end?.timeMs ?? Infinity) + SECOND_MS;
+}
+
+function describeRestart(restart: TimelineEvent): Explanation {
+  return {
+    timeMs: restart.timeMs,
+    incident: `${restart.node} was restarted`,
+    cause: "only the agent's log shows how its earlier process ended",
+    isCauseUnknown: true,
+    evidence: [restart],
+  };
 }
 
 /** Reports whether an outage ended at once, as when a paused node resumes and times out. */
@@ -235,6 +267,8 @@ function describeOutage(
   if (start.message === MEMBER_LEFT && !hasNewId) {
     const absence = end === undefined
       ? "reported as having left"
+      : isBrief(outage)
+      ? "briefly reported as having left"
       : `away${duration}`;
     return {
       timeMs: start.timeMs,

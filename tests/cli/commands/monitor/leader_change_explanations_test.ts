@@ -108,5 +108,5 @@ Deno.test("explain() lists the first election in the log lines, unless it has fo
   assert.match(list(learn("b")), /^b was elected \(term 10\): .* reach back/);
   assert.equal(list(start("b", 0), learn("b")), "");
   // A follower also logs a leader that was elected long ago.
-  assert.equal(list(start("a", 90), learn("a")), "");
+  assert.doesNotMatch(list(start("a", 90), learn("a")), /elected/);
 });

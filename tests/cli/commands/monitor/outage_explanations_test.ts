@@ -187,3 +187,27 @@ Deno.test("explain() counts a departure from an earlier term, and a replacement 
     /^c was .*: it stopped, and returned with an empty or a different data directory/m,
   );
 });
+
+Deno.test("explain() lists a restart that no other node has reported as an outage", () => {
+  const list = (...lines: Line[]) =>
+    explainAfterFirstElection(lines, { a: -1, b: -1, c: 52 })
+      .map(({ incident }) => incident);
+  const start = (lastIndex: number): Line => [
+    53,
+    "c",
+    "opened log",
+    { node_id: "id of c", last_index: lastIndex },
+  ];
+  assert.deepEqual(list(start(7)), ["c was restarted"]);
+  assert.deepEqual(list(start(0)), []);
+  const leave = (
+    atS: number,
+  ): Line => [atS, "a", "member leave", { member: "c" }];
+  const join: Line = [53.5, "a", "member join", { member: "c" }];
+  assert.deepEqual(list(leave(40), start(7), join), [
+    "c was away for at least 13 s",
+  ]);
+  assert.deepEqual(list(start(7), leave(53.2), join), [
+    "c was briefly reported as having left",
+  ]);
+});

@@ -227,7 +227,9 @@ function findLeaderlessCause(
     return { cause, evidence: [...departures, loss] };
   }
   return detectLostMajority(change) ?? {
-    cause: "no log line shows that a majority of the nodes was down",
+    cause: loss.fields["reason"] === "quorum_lost"
+      ? `${loss.node} could not reach a majority, but no log line shows why`
+      : "no log line shows that a majority of the nodes was down",
     isCauseUnknown: true,
     evidence: [loss],
   };

@@ -32,7 +32,7 @@ interface Outage {
 
 /**
  * Returns an explanation for each outage, except those that are the evidence of an
- * election. A node that has lost its data is always listed, and so is each restart.
+ * election. A node that has lost its data is always listed, and so is a restart that nothing else reports.
  */
 export function explainOutages(
   timeline: Timeline,
@@ -47,7 +47,8 @@ export function explainOutages(
   );
   const restarts = timeline.events.filter((event) =>
     isRestart(event) && !explained.has(event) &&
-    !outages.some((outage) => endsOutage(event, outage))
+    !outages.some((outage) => endsOutage(event, outage)) &&
+    !elections.some((election) => isOfOldLeader(event, election, timeline))
   );
   return [
     ...unexplained.map((outage) => describeOutage(outage, timeline)),
@@ -68,6 +69,21 @@ function endsOutage(
   return restart.node === node &&
     restart.timeMs >= start.timeMs - RESTART_DELAY_MS &&
     restart.timeMs <= (end?.timeMs ?? Infinity) + SECOND_MS;
+}
+
+/** Reports whether a restart is that of the leader that an election has just replaced. */
+function isOfOldLeader(
+  restart: TimelineEvent,
+  election: Explanation,
+  { events }: Pick<Timeline, "events">,
+): boolean {
+  if (Math.abs(restart.timeMs - election.timeMs) > RESTART_DELAY_MS) {
+    return false;
+  }
+  const previous = events.findLast(({ message, timeMs }) =>
+    message === LOG_MESSAGES.leaderChanged && timeMs < election.timeMs
+  );
+  return previous?.fields["leader"] === restart.node;
 }
 
 function describeRestart(restart: TimelineEvent): Explanation {

@@ -211,3 +211,13 @@ Deno.test("explain() lists a restart that no other node has reported as an outag
     "c was briefly reported as having left",
   ]);
 });
+
+Deno.test("explain() lists the restart of a leader only as the cause of the election", () => {
+  const explanations = explainAfterFirstElection([
+    [50, "b", "leader changed", { leader: "b", term: 2 }],
+    [53, "a", "opened log", { node_id: "id of a", last_index: 7 }],
+  ], { a: 52, b: -1, c: -1 });
+  assert.deepEqual(explanations.map(({ incident }) => incident), [
+    "b took over from a (term 2)",
+  ]);
+});

@@ -22,7 +22,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - run: npx --yes deno@2.9.6 task demo
       - run: npx --yes deno@2.9.6 test -A --no-check --parallel tests/core
 
@@ -37,7 +37,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: sudo apt-get update && sudo apt-get install -y kcat
       # The module for Node needs a version as the tag.
       - run: docker build -f deploy/docker/Dockerfile -t proglog -t proglog:8.0.0 .
@@ -56,7 +56,7 @@ jobs:
         working-directory: ${{ runner.temp }}
         run: |
           python3 -m venv venv
-          venv/bin/pip install testcontainers==4.15.0
+          venv/bin/pip install testcontainers==4.16.0
           venv/bin/python - <<'END'
           from subprocess import check_output
           from testcontainers.community.kafka import KafkaContainer

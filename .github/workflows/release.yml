@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - name: Check that the tag matches the version
         run: test "$GITHUB_REF_NAME" = "v$(jq -r .version deno.json)"
       - run: npx --yes deno@2.9.6 task release

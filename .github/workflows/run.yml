@@ -27,7 +27,7 @@ jobs:
     # .ci/run installs Debian packages, and the tests create network namespaces and
     # mount file systems.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -39,6 +39,22 @@ jobs:
         with:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.27"
+          cache: false
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
+      - name: GCC and Maven
+        shell: bash
+        run: |
+          micromamba create -y -q -p /opt/gcc -c conda-forge gcc=16
+          maven=apache-maven-3.10.3
+          curl -fsSL "https://archive.apache.org/dist/maven/maven-3/3.10.3/binaries/$maven-bin.tar.gz" |
+            tar -xzC /opt
+          printf '%s\n' /opt/gcc/bin "/opt/$maven/bin" >> "$GITHUB_PATH"
       # The container runs as root, and the runner's user owns the checkout.
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - name: .ci/run

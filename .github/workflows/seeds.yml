@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - run: npx --yes deno@2.9.6 task sim:fresh --seeds "$COUNT"
         env:
           COUNT: ${{ inputs.count || '1000' }}

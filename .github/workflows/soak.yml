@@ -39,6 +39,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - run: npx --yes deno@2.9.6 audit --frozen
       - run: npx --yes deno@2.9.6 audit --frozen --config scripts/tools/tools.json

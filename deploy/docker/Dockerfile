@@ -1,5 +1,5 @@
 # docker build -f deploy/docker/Dockerfile -t proglog .
-FROM node:24-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 WORKDIR /src
 COPY . .
 RUN npx --yes deno@2.9.6 task compile --output /proglog

@@ -1,4 +1,4 @@
-// Appends a record to the topic "orders" with Sarama 1.62, and reads it in a
+// Appends a record to the topic "orders" with Sarama 1.63, and reads it in a
 // consumer group. Run it in the directory of the certificates (docs/kafka.md).
 package main
 

@@ -40,7 +40,7 @@ export interface MachineFaults {
 export function buildFaultyMachine(directory: string): string | undefined {
   if (!gcc().isMet) return undefined;
   const library = join(directory, "faulty_machine.so");
-  const args = ["-O2", "-shared", "-fPIC", "-o", library, SOURCE];
+  const args = ["-std=gnu23", "-O2", "-shared", "-fPIC", "-o", library, SOURCE];
   const output = new Deno.Command("gcc", { args: [...args, "-ldl"] })
     .outputSync();
   if (output.success) return library;

@@ -25,12 +25,12 @@ import { allOf, testWith } from "../support/requirements.ts";
 import { scale } from "../support/scale.ts";
 import {
   curl,
+  DEBIAN_PYTHON,
   etcd,
   helmProgram,
   INTEROP_DIRECTORY,
   kubernetes,
   namespaces,
-  PYTHON,
   pythonSeccomp,
 } from "./programs.ts";
 
@@ -322,7 +322,7 @@ const POD_NETWORKS = [
   {
     family: "IPv4 on a kernel without IPv6",
     address: "10.0.0.5",
-    command: [PYTHON, join(INTEROP_DIRECTORY, "without_ipv6.py")],
+    command: [DEBIAN_PYTHON, join(INTEROP_DIRECTORY, "without_ipv6.py")],
   },
 ];
 const START_TIMEOUT_MS = 60_000;

@@ -6,8 +6,8 @@ import { KafkaCluster } from "./kafka/cluster.ts";
 import {
   confluentKafka,
   INTEROP_DIRECTORY,
-  KAFKA_PYTHON,
   kafkaJs,
+  PYTHON,
   runChecks,
 } from "./programs.ts";
 
@@ -18,7 +18,7 @@ testWith(
     Workspace.use(async (workspace) => {
       const cluster = await KafkaCluster.start(workspace, 1);
       const script = join(INTEROP_DIRECTORY, "kafka/confluent_checks.py");
-      await runChecks(context, KAFKA_PYTHON, {
+      await runChecks(context, PYTHON, {
         args: [script, cluster.toScriptArgument()],
       });
     }),

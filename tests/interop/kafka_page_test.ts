@@ -14,9 +14,9 @@ import { javaArguments, kafkaJars } from "./jvm/maven.ts";
 import {
   confluentKafka,
   goWithModules,
-  KAFKA_PYTHON,
   kafkaJs,
   kcat,
+  PYTHON,
 } from "./programs.ts";
 
 const DOCUMENTED_ADDRESS = "127.0.0.1:9092";
@@ -130,7 +130,7 @@ testWith(KAFKA_JS, "docs/kafka.md: the Node example works", () =>
 testWith(
   confluentKafka(),
   "docs/kafka.md: the Python example works",
-  () => checkExample({ name: "orders.py", interpreter: [KAFKA_PYTHON] }),
+  () => checkExample({ name: "orders.py", interpreter: [PYTHON] }),
 );
 
 testWith(
@@ -151,7 +151,7 @@ testWith(
         file,
         await readExample({ address, name: "billing.py" }),
       );
-      const terminal = Terminal.open([KAFKA_PYTHON, file], {
+      const terminal = Terminal.open([PYTHON, file], {
         cwd: workspace.path("config"),
       });
       try {

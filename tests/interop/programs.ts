@@ -104,7 +104,7 @@ export function gcc() {
   return {
     name: "gcc on Linux",
     isMet: LINUX.isMet && succeeds("gcc", ["--version"]),
-    remedy: "apt-get install gcc libc6-dev",
+    remedy: "install GCC 16",
   };
 }
 
@@ -144,7 +144,7 @@ export function procMounts() {
 export function pythonSeccomp() {
   return {
     name: "python3 with seccomp",
-    isMet: succeeds(PYTHON, ["-c", "import seccomp"]),
+    isMet: succeeds(DEBIAN_PYTHON, ["-c", "import seccomp"]),
     remedy: "apt-get install python3-seccomp",
   };
 }
@@ -209,7 +209,7 @@ export function golang() {
     isMet: succeeds("go", ["version"]) && succeeds("protoc", ["--version"]) &&
       hasPackages,
     remedy:
-      "apt-get install golang-go protobuf-compiler protoc-gen-go-1-3 golang-google-grpc-dev",
+      "install Go 1.27, and apt-get install protobuf-compiler protoc-gen-go-1-3 golang-google-grpc-dev",
   };
 }
 
@@ -218,19 +218,24 @@ export function goWithModules() {
   return {
     name: "go",
     isMet: succeeds("go", ["version"]),
-    remedy: "install Go, with access to its module proxy",
+    remedy: "install Go 1.27, with access to its module proxy",
   };
 }
 
-/** The path of the system Python, which sees Debian's Python packages. */
-export const PYTHON = "/usr/bin/python3";
+/** The path of the Python that has confluent-kafka and grpcio. */
+export const PYTHON = Deno.env.get("PROGLOG_TEST_PYTHON") ??
+  "/opt/test-python/bin/python";
+const PYTHON_REMEDY = "create /opt/test-python as in tests/interop/setup.md";
+
+/** The path of the system Python. Only Debian packages the module seccomp. */
+export const DEBIAN_PYTHON = "/usr/bin/python3";
 
 /** Requires Python 3. */
 export function python() {
   return {
     name: "python3",
     isMet: succeeds(PYTHON, ["--version"]),
-    remedy: "apt-get install python3",
+    remedy: PYTHON_REMEDY,
   };
 }
 
@@ -239,7 +244,7 @@ export function pythonGrpc() {
   return {
     name: "python3 with grpcio",
     isMet: succeeds(PYTHON, ["-c", "import grpc"]),
-    remedy: "apt-get install python3-grpcio",
+    remedy: PYTHON_REMEDY,
   };
 }
 
@@ -277,7 +282,7 @@ export function nodeGrpcJs() {
     name: "node with @grpc/grpc-js",
     isMet: succeeds("node", ["--version"]) &&
       ensureInstalled("grpc_js", GRPC_JS),
-    remedy: "apt-get install nodejs npm, and the npm registry",
+    remedy: "Node 26 with npm, and the npm registry",
   };
 }
 
@@ -308,7 +313,7 @@ const STREAMS_SUITE = "@durable-streams/server-conformance-tests";
 export function durableStreams() {
   const directory = cacheDirectory("durable_streams");
   // undici lets Node's `fetch` present a client certificate.
-  const packages = ["vitest@4", "undici@6", `${STREAMS_SUITE}@0.3.6`];
+  const packages = ["vitest@4", "undici@8", `${STREAMS_SUITE}@0.3.6`];
   return {
     name: "the Durable Streams conformance suite",
     directory,
@@ -330,7 +335,7 @@ export function grpcWeb() {
   };
 }
 
-const WORKERD = "workerd@1.20261211.1";
+const WORKERD = "workerd@1.20270101.1";
 
 /** Requires workerd, the Cloudflare Workers runtime. */
 export function workerd() {
@@ -382,17 +387,12 @@ export function rsyslogKafka() {
   };
 }
 
-/** The path of the Python that has confluent-kafka. */
-export const KAFKA_PYTHON = Deno.env.get("PROGLOG_KAFKA_PYTHON") ??
-  "/opt/kafka-clients/bin/python";
-
 /** Requires Python with confluent-kafka, which wraps librdkafka. */
 export function confluentKafka() {
   return {
     name: "python with confluent-kafka",
-    isMet: succeeds(KAFKA_PYTHON, ["-c", "import confluent_kafka"]),
-    remedy:
-      "install python-confluent-kafka from conda-forge into /opt/kafka-clients",
+    isMet: succeeds(PYTHON, ["-c", "import confluent_kafka"]),
+    remedy: PYTHON_REMEDY,
   };
 }
 

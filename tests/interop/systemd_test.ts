@@ -7,9 +7,9 @@ import { join } from "node:path";
 import { program, until, Workspace } from "../e2e/support/process.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import {
+  DEBIAN_PYTHON,
   INTEROP_DIRECTORY,
   procMounts,
-  PYTHON,
   pythonSeccomp,
   systemdAnalyze,
 } from "./programs.ts";
@@ -83,7 +83,7 @@ testWith(
       const file = workspace.path("agent.yaml");
       await Deno.writeTextFile(file, await documentedConfig());
       const filtered = [
-        PYTHON,
+        DEBIAN_PYTHON,
         join(INTEROP_DIRECTORY, "systemd/filtered.py"),
         UNIT,
       ];

@@ -8,12 +8,13 @@ import { cpSync, existsSync, readdirSync, readFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { compile } from "../../../scripts/release/compile.ts";
-import { KAFKA_PYTHON } from "../../interop/programs.ts";
+import { PYTHON } from "../../interop/programs.ts";
 import { run } from "./processes.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname;
 const CACHE = Deno.env.get("PROGLOG_BENCH_CACHE") ??
   join(homedir(), ".cache/proglog-bench");
+const GCC = ["gcc", "-std=gnu23", "-O2"];
 const CLIENT_SOURCES = join(ROOT, "tests/bench/client");
 const PROTOS = join(ROOT, "net/rpc/proto");
 const LOG_PROTO = "log/v1/log.proto";
@@ -30,7 +31,7 @@ export const NATS_SERVER = join(CACHE, `nats-server-${NATS_VERSION}`);
 /** Installs the NATS server from the Go module proxy, unless it is cached. */
 export async function installNats(): Promise<void> {
   const module = `github.com/nats-io/nats-server/v2@v${NATS_VERSION}`;
-  const packages = "golang-go (1.26 or later)";
+  const packages = "golang-go (1.27 or later)";
   await cached(basename(NATS_SERVER), packages, async (output, cwd) => {
     await run(["go", "install", module], { cwd, env: { GOBIN: cwd } });
     await Deno.rename(join(cwd, "nats-server"), output);
@@ -55,12 +56,12 @@ export function buildClient(): Promise<string> {
 }
 
 /**
- * Returns the path of the Kafka load client. It prefers the librdkafka of the Kafka
+ * Returns the path of the Kafka load client. It prefers a librdkafka in the
  * tests' Python environment to that of the system.
  */
 export function buildKafkaClient(): Promise<string> {
   const source = join(ROOT, "tests/bench/versus_kafka/load.c");
-  const prefix = join(KAFKA_PYTHON, "../..");
+  const prefix = join(PYTHON, "../..");
   const paths = [
     `-I${prefix}/include`,
     `-L${prefix}/lib`,
@@ -69,8 +70,7 @@ export function buildKafkaClient(): Promise<string> {
   const name = `kafka-load-${hashFiles([source])}`;
   return cached(name, "gcc libc6-dev librdkafka-dev", async (output) => {
     await run([
-      "gcc",
-      "-O2",
+      ...GCC,
       "-o",
       output,
       source,
@@ -91,7 +91,7 @@ export function buildSimulator(
     ? ["gcc libc6-dev libfuse3-dev", ["-lfuse3"]]
     : ["gcc libc6-dev", []];
   return cached(`${name}-${hash}`, packages, async (output) => {
-    await run(["gcc", "-O2", "-o", output, source, ...libraries]);
+    await run([...GCC, "-o", output, source, ...libraries]);
   });
 }
 

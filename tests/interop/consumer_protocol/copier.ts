@@ -18,9 +18,9 @@ import { JavaProgram } from "../jvm/java_program.ts";
 import { kafkaJars } from "../jvm/maven.ts";
 import type { KafkaCluster } from "../kafka/cluster.ts";
 import { LineProcess } from "../kafka/load.ts";
-import { KAFKA_PYTHON } from "../programs.ts";
+import { PYTHON } from "../programs.ts";
 
-const FRANZ_GO_VERSION = "v1.22.3";
+const FRANZ_GO_VERSION = "v1.22.6";
 
 /** Requires the executable of copier.go. */
 export function goCopier(): Installation {
@@ -46,7 +46,7 @@ export async function startCopiers(cluster: KafkaCluster): Promise<Copier[]> {
   return [
     new Copier("java", java.commandLine("Copier", cluster.withKeystore())),
     new Copier("librdkafka", [
-      KAFKA_PYTHON,
+      PYTHON,
       join(import.meta.dirname!, "copier.py"),
       settings,
     ]),

@@ -50,7 +50,7 @@ export function mavenJars(artifacts: readonly string[]): Jars {
     classPath: join(directory, "*"),
     isMet: succeeds("javac", ["-version"]) &&
       (existsSync(directory) || install(pom, directory)),
-    remedy: "apt-get install default-jdk-headless maven, and Maven Central",
+    remedy: "install Java 25 and Maven 3.10, with access to Maven Central",
   };
 }
 

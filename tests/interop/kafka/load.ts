@@ -1,7 +1,7 @@
 /** Runs the commands of load.py, and defines the records that they write. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { INTEROP_DIRECTORY, KAFKA_PYTHON } from "../programs.ts";
+import { INTEROP_DIRECTORY, PYTHON } from "../programs.ts";
 import type { ClientSettings } from "./cluster.ts";
 
 const KEY_COUNT = 1009;
@@ -124,7 +124,7 @@ export class LoadProcess extends LineProcess {
     onLine: (words: string[]) => void,
   ) {
     const script = join(INTEROP_DIRECTORY, "kafka/load.py");
-    const commandLine = [KAFKA_PYTHON, script, command, JSON.stringify(args)];
+    const commandLine = [PYTHON, script, command, JSON.stringify(args)];
     super(`load.py ${command}`, commandLine, onLine);
   }
 }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { ClientSettings } from "../kafka/cluster.ts";
-import { KAFKA_PYTHON } from "../programs.ts";
+import { PYTHON } from "../programs.ts";
 
 /** The deadline of a wait, which only detects a hang. */
 export const HANG_TIMEOUT_MS = 240_000;
@@ -30,7 +30,7 @@ export type Groups = Record<
 export function scriptCommand(script: string, ...args: string[]): string[] {
   const path = join(import.meta.dirname!, script);
   // The fault handler prints a traceback if librdkafka crashes.
-  return [KAFKA_PYTHON, "-B", "-X", "faulthandler", path, ...args];
+  return [PYTHON, "-B", "-X", "faulthandler", path, ...args];
 }
 
 /** The clients of one cluster. */

@@ -10,8 +10,8 @@ import {
   confluentKafka,
   goWithModules,
   INTEROP_DIRECTORY,
-  KAFKA_PYTHON,
   kafkaJs,
+  PYTHON,
 } from "../programs.ts";
 
 const DIRECTORY = join(INTEROP_DIRECTORY, "restarts");
@@ -43,7 +43,7 @@ export function javaLibrary(): Library {
 /** Returns librdkafka, through confluent-kafka. */
 export function librdkafkaLibrary(): Library {
   const name = "librdkafka";
-  const program = [KAFKA_PYTHON, join(DIRECTORY, "client.py"), name];
+  const program = [PYTHON, join(DIRECTORY, "client.py"), name];
   return {
     name,
     requirement: confluentKafka(),

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { clusterClientOptions } from "../../e2e/support/cluster_client.ts";
 import type { KafkaCluster } from "../kafka/cluster.ts";
 import { LineProcess } from "../kafka/load.ts";
-import { KAFKA_PYTHON } from "../programs.ts";
+import { PYTHON } from "../programs.ts";
 
 /** The client library of a processor, which is also the name of its bank. */
 export type Library = "kafka" | "native";
@@ -81,5 +81,5 @@ export function kafkaCommandLine(
     "fetch.wait.max.ms": "50",
   };
   const script = join(import.meta.dirname!, "kafka_processor.py");
-  return [KAFKA_PYTHON, script, command, JSON.stringify({ settings, ...args })];
+  return [PYTHON, script, command, JSON.stringify({ settings, ...args })];
 }

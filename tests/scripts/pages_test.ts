@@ -276,7 +276,7 @@ function withoutCode(page: string): string {
 /** The file under tests/ that pins each application, and the text before its version. */
 const VERSION_PINS: Record<string, readonly [file: string, prefix: string]> = {
   "Java client": ["interop/jvm/maven.ts", 'KAFKA_VERSION = "'],
-  "librdkafka": ["interop/setup.md", "python-confluent-kafka="],
+  "librdkafka": ["interop/setup.md", "confluent-kafka=="],
   "share consumer": ["ecosystem/librdkafka_share_test.ts", "confluent-kafka=="],
   "KafkaJS": ["interop/programs.ts", "kafkajs@"],
   "Sarama": ["interop/restarts/go/go.mod", "sarama v"],

@@ -73,8 +73,8 @@ Deno.test("readNames() rejects invalid UTF-8 and unsupported string types", () =
   }
 });
 
-Deno.test("readNames() does not throw on arbitrary bytes", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
+Deno.test("readNames() does not throw on arbitrary bytes", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
     readNames(bytes);
   }));
 });

@@ -17,7 +17,7 @@ function flipBit(bytes: Uint8Array, position: number): Uint8Array {
 }
 
 for (const { name, chain } of SUPPORTED) {
-  Deno.test(`checkSignature() accepts ${name} only unchanged`, () => {
+  Deno.test(`checkSignature() accepts ${name} only unchanged`, async () => {
     const [leaf, issuer = leaf] = chain.map(parseCertificate);
     const check = (change) =>
       checkSignature({ ...leaf, ...change }, issuer.publicKey).kind;
@@ -31,7 +31,7 @@ for (const { name, chain } of SUPPORTED) {
         assert.equal(check({ [field]: changed }), "wrong", field);
       }
     });
-    fc.assert(property, { numRuns: 3 });
+    await fc.assert(property, { numRuns: 3 });
   });
 }
 

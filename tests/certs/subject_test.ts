@@ -83,9 +83,9 @@ Deno.test("readIdentity() rejects a missing certificate and an empty name", () =
   assert.equal(readIdentity({ raw: createDer({ commonName: "" }) }).ok, false);
 });
 
-Deno.test("readIdentity() neither throws nor returns the peer role for corrupted bytes", () => {
+Deno.test("readIdentity() neither throws nor returns the peer role for corrupted bytes", async () => {
   const raw = createDer({});
-  fc.assert(fc.property(
+  await fc.assert(fc.property(
     fc.nat(raw.length - 1),
     fc.nat(255),
     fc.nat(raw.length),

@@ -138,7 +138,7 @@ testWith(OPENSSL, "connectKafka() uses TLS", async (t) => {
       /no client certificate matches/,
     );
   });
-  await t.step("and rejects a damaged store", () => {
+  await t.step("and rejects a damaged store", async () => {
     const propertiesFile = `${cwd}/client.properties`;
     Deno.writeTextFileSync(
       propertiesFile,
@@ -149,14 +149,18 @@ testWith(OPENSSL, "connectKafka() uses TLS", async (t) => {
       fc.constant(Buffer.from("feedfeed00000002", "hex")),
       fc.nat(pkcs12.length - 100).map((length) => pkcs12.subarray(0, length)),
     );
-    fc.assert(
-      fc.property(prefixes, fc.uint8Array({ maxLength: 50 }), (...parts) => {
-        Deno.writeFileSync(`${cwd}/damaged`, Buffer.concat(parts));
-        assert.throws(
-          () => readConfig({ addrs: [], propertiesFile, timeoutMs: 1 }),
-          (error) => isProglogError(error, "invalid_argument"),
-        );
-      }),
+    await fc.assert(
+      fc.property(
+        prefixes,
+        fc.uint8Array({ maxLength: 50 }),
+        (prefix, suffix) => {
+          Deno.writeFileSync(`${cwd}/damaged`, Buffer.concat([prefix, suffix]));
+          assert.throws(
+            () => readConfig({ addrs: [], propertiesFile, timeoutMs: 1 }),
+            (error) => isProglogError(error, "invalid_argument"),
+          );
+        },
+      ),
     );
   });
 });

@@ -8,7 +8,7 @@ const ROWS: readonly [code: string, message: RegExp | undefined][] = [
   ['Deno.test({ name: "a", ignore, fn() {} });', /"ignore".*testWith/],
   ['Deno.test("a", { retry: 2 }, () => {});', /"retry"/],
   ['t.step({ name: "a", sanitizeOps: false, fn() {} });', /fix the leak/],
-  ['import fc from "fast-check";', /property\.ts/],
+  ['import * as fc from "fast-check";', /property\.ts/],
   ["const input = Math.random();", /not seeded/],
 ];
 

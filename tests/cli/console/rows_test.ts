@@ -37,8 +37,8 @@ Deno.test("indenting JSON preserves the spelling of every value", () => {
   assert.equal(formatValue(long), `[\n  ${long.slice(1, -1)}\n]`);
 });
 
-Deno.test("JSON is indented in the same way as by JSON.stringify()", () => {
-  fc.assert(fc.property(fc.array(fc.jsonValue()), (value) => {
+Deno.test("JSON is indented in the same way as by JSON.stringify()", async () => {
+  await fc.assert(fc.property(fc.array(fc.jsonValue()), (value) => {
     const text = JSON.stringify(value);
     assert.equal(formatValue(text), JSON.stringify(value, undefined, 2));
   }));

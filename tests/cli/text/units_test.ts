@@ -18,10 +18,10 @@ function unwrap<T>(
   return parsed.ok ? parsed.value : "invalid";
 }
 
-Deno.test("formatInteger() agrees with Intl.NumberFormat", () => {
+Deno.test("formatInteger() agrees with Intl.NumberFormat", async () => {
   const format = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
   const fractions = fc.nat().map((value) => value / 8);
-  fc.assert(fc.property(
+  await fc.assert(fc.property(
     fc.oneof(fc.maxSafeInteger(), fc.bigInt(), fractions),
     (value) => assert.equal(formatInteger(value), format.format(value)),
   ));
@@ -133,8 +133,8 @@ Deno.test("parseWholeNumber() enforces its range", () => {
   }
 });
 
-Deno.test("the parsers never throw, and quote invalid input in their message", () => {
-  fc.assert(fc.property(fc.string(), (text) => {
+Deno.test("the parsers never throw, and quote invalid input in their message", async () => {
+  await fc.assert(fc.property(fc.string(), (text) => {
     for (const parse of [parseDurationMs, parseSizeBytes, parseHostPort]) {
       const parsed = parse(text);
       if (!parsed.ok) assert.ok(parsed.message.includes(text));

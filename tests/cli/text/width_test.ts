@@ -30,10 +30,10 @@ Deno.test("elideEnd() and elideMiddle() never split a character", () => {
   assert.equal(elideMiddle("東京都港区芝公園", 9), "東京…公園");
 });
 
-Deno.test("elideEnd() and elideMiddle() fit the width and keep text that fits", () => {
+Deno.test("elideEnd() and elideMiddle() fit the width and keep text that fits", async () => {
   const unit = fc.constantFrom("a", " ", "ü", "u\u0308", "東", "👩‍💻");
   const width = fc.integer({ min: 1, max: 20 });
-  fc.assert(fc.property(fc.string({ unit }), width, (text, width) => {
+  await fc.assert(fc.property(fc.string({ unit }), width, (text, width) => {
     for (const elide of [elideEnd, elideMiddle]) {
       const result = elide(text, width);
       assert.ok(displayWidth(result) <= width, result);

@@ -146,8 +146,8 @@ const anyStep = fc.oneof(
   { weight: 2, arbitrary: fc.constant("drop" as const) },
 );
 
-Deno.test("locate() returns a range of entries in offset order that contains the newest copy of a record", () => {
-  fc.assert(
+Deno.test("locate() returns a range of entries in offset order that contains the newest copy of a record", async () => {
+  await fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
       const model = new LogModel();
       for (const step of steps) {

@@ -23,35 +23,37 @@ const OPERATION = fc.tuple(
   fc.nat(6),
 );
 
-Deno.test("LinkedMap has the order of a Map, also if it changes during an iteration", () => {
+Deno.test("LinkedMap has the order of a Map, also if it changes during an iteration", async () => {
   const operations = fc.array(OPERATION, { minLength: 200, maxLength: 200 });
-  fc.assert(fc.property(fc.boolean(), operations, (reinsertsKeys, steps) => {
-    const map = new LinkedMap<number, number>({ reinsertsKeys });
-    const model = new Map<number, number>();
-    let [actual, expected] = [map.keys(), model.keys()];
-    for (const [value, [name, key]] of steps.entries()) {
-      if (name === "next") {
-        const result = expected.next();
-        assert.deepEqual(actual.next(), result);
-        if (result.done) [actual, expected] = [map.keys(), model.keys()];
-      } else if (name === "trim") {
-        const excess = [...model.keys()].reverse().slice(key);
-        for (const oldest of excess) model.delete(oldest);
-        assert.equal(map.trim(key), excess.length);
-      } else if (name === "delete" || name === "clear") {
-        assert.equal(map[name](key), model[name](key));
-      } else {
-        map[name](key, value);
-        if (name === "setLast") model.delete(key);
-        model.set(key, value);
+  await fc.assert(
+    fc.property(fc.boolean(), operations, (reinsertsKeys, steps) => {
+      const map = new LinkedMap<number, number>({ reinsertsKeys });
+      const model = new Map<number, number>();
+      let [actual, expected] = [map.keys(), model.keys()];
+      for (const [value, [name, key]] of steps.entries()) {
+        if (name === "next") {
+          const result = expected.next();
+          assert.deepEqual(actual.next(), result);
+          if (result.done) [actual, expected] = [map.keys(), model.keys()];
+        } else if (name === "trim") {
+          const excess = [...model.keys()].reverse().slice(key);
+          for (const oldest of excess) model.delete(oldest);
+          assert.equal(map.trim(key), excess.length);
+        } else if (name === "delete" || name === "clear") {
+          assert.equal(map[name](key), model[name](key));
+        } else {
+          map[name](key, value);
+          if (name === "setLast") model.delete(key);
+          model.set(key, value);
+        }
+        assert.equal([...map].join(), [...model].join());
+        assert.equal(map.size, model.size);
+        assert.equal(map.has(key), model.has(key));
+        assert.equal(map.get(key), model.get(key));
+        assert.equal(map.first, model.values().next().value);
       }
-      assert.equal([...map].join(), [...model].join());
-      assert.equal(map.size, model.size);
-      assert.equal(map.has(key), model.has(key));
-      assert.equal(map.get(key), model.get(key));
-      assert.equal(map.first, model.values().next().value);
-    }
-  }));
+    }),
+  );
 });
 
 /** Counts the calls of `Map.delete`, each of which leaves a deleted slot. */

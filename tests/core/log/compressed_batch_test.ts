@@ -52,7 +52,7 @@ async function createMixedLog() {
 Deno.test("RecordReader.read() returns exactly the requested records of compressed batches", async () => {
   const { log, values } = await createMixedLog();
   const counts = fc.integer({ min: 1, max: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.nat(values.length - 1),
       counts,

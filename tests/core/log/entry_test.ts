@@ -58,8 +58,8 @@ const anyEntry = fc.record({
   ),
 }).map(({ kindAndCount, ...entry }) => ({ ...entry, ...kindAndCount }));
 
-Deno.test("encodeEntry() and decodeEntries() round-trip", () => {
-  fc.assert(
+Deno.test("encodeEntry() and decodeEntries() round-trip", async () => {
+  await fc.assert(
     fc.property(fc.array(anyEntry, { maxLength: 4 }), (entries) => {
       const window = allocateWindow(
         entries.reduce((sum, entry) => sum + entryLengthBytes(entry), 0),
@@ -80,8 +80,8 @@ Deno.test("encodeEntry() and decodeEntries() round-trip", () => {
   );
 });
 
-Deno.test("checkStoredEntry() rejects any single-byte change", () => {
-  fc.assert(
+Deno.test("checkStoredEntry() rejects any single-byte change", async () => {
+  await fc.assert(
     fc.property(
       anyEntry,
       fc.nat(),
@@ -100,8 +100,8 @@ Deno.test("checkStoredEntry() rejects any single-byte change", () => {
   );
 });
 
-Deno.test("checkEntry() never throws on arbitrary bytes", () => {
-  fc.assert(
+Deno.test("checkEntry() never throws on arbitrary bytes", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       assert.ok(!checkEntry(byteWindow(bytes), 0, bytes.length).ok);
     }),

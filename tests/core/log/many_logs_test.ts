@@ -145,7 +145,7 @@ function findNewestOffset(log: Log, span: RecordSpan, bytes: number) {
 
 Deno.test("partsNewestFirst() reports each log's size and where its newest bytes start", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(1_000, 30_000, 1_000_000),
       anyRuns,
       fc.nat(30),
@@ -180,7 +180,7 @@ Deno.test("partsNewestFirst() reports each log's size and where its newest bytes
 
 Deno.test("read() returns each log's own records in order", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(1_000, 30_000, 1_000_000),
       anyRuns,
       anyRuns,

@@ -29,14 +29,14 @@ function read(file: DiskFile, from: number, end: number): Uint8Array {
   return into.subarray(0, file.readAt(into, from));
 }
 
-Deno.test("TailCachedFile matches the underlying file after any writes and truncations", () => {
+Deno.test("TailCachedFile matches the underlying file after any writes and truncations", async () => {
   const step = fc.record({
     cutBytes: fc.constantFrom(0, 0, 0, 1, 40 * KIB, 200 * KIB),
     writeBytes: fc.integer({ min: 0, max: 100 * KIB }),
     readBytes: fc.integer({ min: 0, max: 150 * KIB }),
     readBack: fc.integer({ min: 0, max: 150 * KIB }),
   });
-  fc.assert(fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
     const { file } = newFile();
     let size = 0;
     for (

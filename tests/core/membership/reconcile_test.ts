@@ -773,7 +773,7 @@ Deno.test("withAcceptedChange() counts additions and moves, not removals", () =>
   );
 });
 
-Deno.test("reconcile() never loses the quorum for any gossip input", () => {
+Deno.test("reconcile() never loses the quorum for any gossip input", async () => {
   const names = ["a", "b", "c", "d", "e"];
   const views = fc.array(
     fc.record({
@@ -786,7 +786,7 @@ Deno.test("reconcile() never loses the quorum for any gossip input", () => {
     }),
     { maxLength: 8 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       views,
       fc.subarray(names, { minLength: 1 }),

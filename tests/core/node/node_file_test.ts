@@ -100,7 +100,7 @@ Deno.test("open() rejects a damaged file, and names the version of a newer one",
   const intact = await createFileContent();
   assert.equal((await openAndClose(diskWith(intact))).clusterId, CLUSTER);
   const bits = fc.nat({ max: intact.length * 8 - 1 });
-  await fc.assert(fc.asyncProperty(bits, async (bit) => {
+  await fc.assert(fc.property(bits, async (bit) => {
     const bytes = intact.slice();
     bytes[bit >> 3] = (bytes[bit >> 3] ?? 0) ^ (1 << (bit & 7));
     await assert.rejects(open(diskWith(bytes)), { code: "corrupt" });

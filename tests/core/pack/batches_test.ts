@@ -91,7 +91,7 @@ async function check(
 Deno.test("PackReader.read() returns the records of batches for any range and size", async () => {
   const { extent, reader } = await packRuns();
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.nat(19),
       fc.nat(19),
       fc.nat(9_000),

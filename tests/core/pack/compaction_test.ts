@@ -357,7 +357,7 @@ Deno.test("compaction removes exactly the superseded records and expired tombsto
   });
   const steps = fc.array(step, { maxLength: 70, size: "max" });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       settings,
       steps,
       fc.boolean(),

@@ -197,7 +197,7 @@ async function runSteps(series: Series, steps, onStep?) {
 
 Deno.test("loadManifest() returns the contents of a manifest, starting from any other", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       STEPS,
       fc.constantFrom(1, 150, 600),
       fc.nat(),
@@ -228,7 +228,7 @@ Deno.test("loadManifest() returns the contents of a manifest, starting from any 
 
 Deno.test("UsageTracker.update() agrees with a measurement of all packs", async () => {
   await fc.assert(
-    fc.asyncProperty(STEPS, async (steps) => {
+    fc.property(STEPS, async (steps) => {
       const series = new Series(300);
       const tracker = new UsageTracker(PACK_LIMITS);
       const check = async (manifest: Manifest) => {
@@ -253,7 +253,7 @@ Deno.test("UsageTracker.update() agrees with a measurement of all packs", async 
 
 Deno.test("ReferenceIndex finds the first and last manifest of each object, in any order", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       STEPS,
       fc.array(fc.nat(), { minLength: 20 }),
       async (steps, choices) => {

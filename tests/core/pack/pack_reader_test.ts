@@ -110,7 +110,7 @@ const JOB = fc.record({
 
 Deno.test("PackReader.read() returns the live records after any sequence of jobs", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(JOB, { maxLength: 9 }),
       fc.integer({ min: 1, max: 900 }),
       async (jobs, bytesMax) => {

@@ -18,9 +18,9 @@ const EDIT = fc.record({
 const toSorted = (model: Map<number, Item>) =>
   [...model.values()].sort((a, b) => a.key - b.key);
 
-Deno.test("SortedList keeps every version, and diffs any two of them", () => {
+Deno.test("SortedList keeps every version, and diffs any two of them", async () => {
   const versions = fc.array(fc.array(EDIT, { maxLength: 3 }), { maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(versions, fc.nat(KEY_MAX), (versions, probe) => {
       const history = [{ list: EMPTY, model: new Map<number, Item>() }];
       for (const edits of versions) {

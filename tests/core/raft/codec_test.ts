@@ -86,15 +86,15 @@ const plain = fc.tuple(envelopes, bodies).map(([envelope, body]) =>
   ({ ...envelope, ...body }) as Message & Outgoing
 );
 
-Deno.test("decodeMessage() round-trips encodeMessage()", () => {
-  fc.assert(fc.property(plain, (message) => {
+Deno.test("decodeMessage() round-trips encodeMessage()", async () => {
+  await fc.assert(fc.property(plain, (message) => {
     assert.deepEqual(decode(encodeMessage(message)), message);
   }));
 });
 
-Deno.test("decodeMessage() preserves the raw bytes of entries", () => {
+Deno.test("decodeMessage() preserves the raw bytes of entries", async () => {
   const counts = fc.nat({ max: 5 });
-  fc.assert(fc.property(envelopes, counts, (envelope, count) => {
+  await fc.assert(fc.property(envelopes, counts, (envelope, count) => {
     const entries = Array.from({ length: count }, (_, at) => entry(8 + at));
     const append = {
       ...envelope,
@@ -128,9 +128,9 @@ Deno.test("decodeMessage() round-trips a snapshot chunk", () => {
   );
 });
 
-Deno.test("decodeMessage() either decodes a damaged message or throws corrupt", () => {
+Deno.test("decodeMessage() either decodes a damaged message or throws corrupt", async () => {
   const damage = fc.record({ at: fc.nat(), to: fc.nat({ max: 255 }) });
-  fc.assert(fc.property(plain, damage, (message, { at, to }) => {
+  await fc.assert(fc.property(plain, damage, (message, { at, to }) => {
     const bytes = concatBytes(encodeMessage(message));
     bytes[at % bytes.length] = to;
     ignoreCorrupt(() => decodeMessage(bytes, parse));
@@ -169,14 +169,14 @@ Deno.test("decodeMessage() rejects terms, indexes and rounds above the limit", (
   }
 });
 
-Deno.test("heartbeats and their responses carry a storage report after the fields of 0.2.0", () => {
+Deno.test("heartbeats and their responses carry a storage report after the fields of 0.2.0", async () => {
   const heartbeats = plain.filter(({ kind }) => kind.startsWith("heartbeat"));
   const reports = fc.record({
     space: fc.constantFrom("ok", "low", "full"),
     baseIndex: indexes,
     hasMissingRecords: fc.boolean(),
   });
-  fc.assert(fc.property(heartbeats, reports, (message, report) => {
+  await fc.assert(fc.property(heartbeats, reports, (message, report) => {
     const reporting = { ...message, storage: { ...report } };
     assert.deepEqual(decode(encodeMessage(reporting)), reporting);
     const released = concatBytes(encodeMessage(message));
@@ -255,8 +255,8 @@ Deno.test("heartbeats and vote responses carry forced elections", () => {
   assert.throws(() => decode(bytes), /too many forced elections/);
 });
 
-Deno.test("decodeMessage() throws corrupt for every truncated message", () => {
-  fc.assert(fc.property(plain, (message) => {
+Deno.test("decodeMessage() throws corrupt for every truncated message", async () => {
+  await fc.assert(fc.property(plain, (message) => {
     const bytes = concatBytes(encodeMessage(message));
     for (let length = 0; length < bytes.length; length++) {
       // Versions before 0.6.0 end a vote response here.
@@ -272,8 +272,8 @@ Deno.test("decodeMessage() throws corrupt for every truncated message", () => {
   }));
 });
 
-Deno.test("decodeMessage() throws only corrupt for arbitrary bytes", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
+Deno.test("decodeMessage() throws only corrupt for arbitrary bytes", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
     ignoreCorrupt(() => decodeMessage(bytes, parse));
     bytes.set([2, 1 + (bytes[1] ?? 0) % 14].slice(0, bytes.length));
     ignoreCorrupt(() => decodeMessage(bytes, parse));
@@ -352,8 +352,8 @@ Deno.test("decodeMessage() rejects a chunk that extends past the snapshot", () =
   assert.throws(() => decode(parts), (e) => isProglogError(e, "corrupt"));
 });
 
-Deno.test("decodeConfiguration() round-trips encodeConfiguration()", () => {
-  fc.assert(fc.property(configurations, (configuration) => {
+Deno.test("decodeConfiguration() round-trips encodeConfiguration()", async () => {
+  await fc.assert(fc.property(configurations, (configuration) => {
     const bytes = encodeConfiguration(configuration);
     assert.deepEqual(decodeConfiguration(bytes), configuration);
   }));

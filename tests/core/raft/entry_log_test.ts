@@ -32,7 +32,7 @@ function listTerms(log: EntryLog): (number | undefined)[] {
   );
 }
 
-Deno.test("take() does not change the visible contents of the log", () => {
+Deno.test("take() does not change the visible contents of the log", async () => {
   const steps = fc.array(
     fc.record({
       kind: fc.constantFrom(
@@ -47,7 +47,7 @@ Deno.test("take() does not change the visible contents of the log", () => {
     }),
     { maxLength: 40 },
   );
-  fc.assert(fc.property(steps, (all) => {
+  await fc.assert(fc.property(steps, (all) => {
     const view = new MemoryLog();
     const log = new EntryLog(view);
     let lastTerm = 1;

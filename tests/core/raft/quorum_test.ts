@@ -22,12 +22,12 @@ Deno.test("majority() is the smallest size at which any two quorums intersect", 
   }
 });
 
-Deno.test("getQuorumValue() returns the largest value that some majority has reached", () => {
+Deno.test("getQuorumValue() returns the largest value that some majority has reached", async () => {
   const values = fc.dictionary(
     fc.constantFrom(..."abcdefg"),
     fc.nat({ max: 5 }),
   );
-  fc.assert(fc.property(voterSets, values, (voters, valueOf) => {
+  await fc.assert(fc.property(voterSets, values, (voters, valueOf) => {
     const get = (id: string): number => valueOf[id] ?? 0;
     const reached = getQuorumValue(voters, get);
     assert.equal(reached, largestByTrying(voters, get));
@@ -38,12 +38,12 @@ Deno.test("getQuorumValue() returns 0 if there are no voters", () => {
   assert.equal(getQuorumValue([], () => 7), 0);
 });
 
-Deno.test("countVotes() is pending exactly when the missing votes can change the result", () => {
+Deno.test("countVotes() is pending exactly when the missing votes can change the result", async () => {
   const votes = fc.dictionary(
     fc.constantFrom(..."abcdefgx"),
     fc.constantFrom("granted" as const, "refused" as const),
   );
-  fc.assert(fc.property(voterSets, votes, (voters, cast) => {
+  await fc.assert(fc.property(voterSets, votes, (voters, cast) => {
     const result = countVotes(voters, new Map(Object.entries(cast)));
     const granted = voters.filter((id) => cast[id] === "granted");
     const possible = voters.filter((id) => cast[id] !== "refused");

@@ -51,10 +51,10 @@ const steps = fc.array(
   { minLength: 700, maxLength: STEPS_MAX, size: "max" },
 );
 
-Deno.test("Raft keeps its invariants under random schedules", () => {
+Deno.test("Raft keeps its invariants under random schedules", async () => {
   const sizes = fc.constantFrom(3, 4, 5);
   let committedCount = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, steps, fc.nat(), (size, schedule, seed) => {
       const world = new ScheduleWorld(size, seed);
       for (const step of schedule) world.run(step);

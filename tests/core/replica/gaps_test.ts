@@ -58,10 +58,12 @@ async function openLog(entries) {
   return { log, read };
 }
 
-Deno.test("decodeGapMarker() reverses encodeGapMarker()", () => {
-  fc.assert(fc.property(fc.integer({ min: 1, max: 2 ** 52 }), (skipCount) => {
-    assert.equal(decodeGapMarker(encodeGapMarker(skipCount)), skipCount);
-  }));
+Deno.test("decodeGapMarker() reverses encodeGapMarker()", async () => {
+  await fc.assert(
+    fc.property(fc.integer({ min: 1, max: 2 ** 52 }), (skipCount) => {
+      assert.equal(decodeGapMarker(encodeGapMarker(skipCount)), skipCount);
+    }),
+  );
 });
 
 Deno.test("read() spans or stops at the gaps that entries declare", async () => {

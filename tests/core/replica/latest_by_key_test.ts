@@ -167,7 +167,7 @@ Deno.test("findLatestByKey() returns a record that was the newest during the cal
     { maxLength: 25, size: "max" },
   );
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       steps,
       fc.record({
         rowCount: fc.constantFrom(10, 16, 1_000),

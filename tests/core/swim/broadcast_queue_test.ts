@@ -43,12 +43,12 @@ Deno.test("push() replaces a queued message with the same key", () => {
   assert.deepEqual(queue.take(BUDGET, 5), [Uint8Array.of(2)]);
 });
 
-Deno.test("take() stays within its budget and transmits every message that fits", () => {
+Deno.test("take() stays within its budget and transmits every message that fits", async () => {
   const pushes = fc.array(
     fc.record({ key: fc.nat(30), length: fc.integer({ min: 1, max: 120 }) }),
     { maxLength: 60 },
   );
-  fc.assert(fc.property(pushes, (pushes) => {
+  await fc.assert(fc.property(pushes, (pushes) => {
     const queue = new BroadcastQueue(2);
     const expected = new Map<string, number>();
     for (const { key, length } of pushes) {

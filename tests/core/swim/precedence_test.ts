@@ -19,8 +19,8 @@ function join(a: Claim, b: Claim): Claim {
   return compareClaims(a, b) >= 0 ? a : b;
 }
 
-Deno.test("compareClaims() is a total order", () => {
-  fc.assert(fc.property(claim, claim, claim, (a, b, c) => {
+Deno.test("compareClaims() is a total order", async () => {
+  await fc.assert(fc.property(claim, claim, claim, (a, b, c) => {
     assert.equal(compareClaims(a, b) + compareClaims(b, a), 0);
 
     if (compareClaims(a, b) === 0) assert.deepEqual(a, b);
@@ -30,16 +30,16 @@ Deno.test("compareClaims() is a total order", () => {
   }));
 });
 
-Deno.test("taking the winner of two claims is associative, commutative and idempotent", () => {
-  fc.assert(fc.property(claim, claim, claim, (a, b, c) => {
+Deno.test("taking the winner of two claims is associative, commutative and idempotent", async () => {
+  await fc.assert(fc.property(claim, claim, claim, (a, b, c) => {
     assert.deepEqual(join(a, join(b, c)), join(join(a, b), c));
     assert.equal(compareClaims(join(a, b), join(b, a)), 0);
     assert.deepEqual(join(a, a), a);
   }));
 });
 
-Deno.test("refutingIncarnation() wins over any accusation", () => {
-  fc.assert(fc.property(claim, fc.nat(5), (accused, own) => {
+Deno.test("refutingIncarnation() wins over any accusation", async () => {
+  await fc.assert(fc.property(claim, fc.nat(5), (accused, own) => {
     const incarnation = refutingIncarnation(own, accused.incarnation);
     assert.ok(compareClaims({ status: "alive", incarnation }, accused) > 0);
   }));
@@ -61,7 +61,7 @@ for (const { status, goneForMs, verdict } of MOVES) {
   });
 }
 
-Deno.test("receive() produces the same member table for any order of claims", () => {
+Deno.test("receive() produces the same member table for any order of claims", async () => {
   const scenario = fc.record({
     claims: fc.array(
       fc.record({ node: fc.constantFrom("b", "c", "d"), claim }),
@@ -69,7 +69,7 @@ Deno.test("receive() produces the same member table for any order of claims", ()
     ),
     seed: fc.nat(),
   });
-  fc.assert(fc.property(scenario, ({ claims, seed }) => {
+  await fc.assert(fc.property(scenario, ({ claims, seed }) => {
     const first = tableAfter(claims);
     const random = new SeededRandom(seed);
     const shuffled = claims

@@ -34,9 +34,9 @@ function createSlicer(nowMs: number) {
   return { slicer, work, turns: state.turns };
 }
 
-Deno.test("sortInSteps() agrees with a stable sort", () => {
+Deno.test("sortInSteps() agrees with a stable sort", async () => {
   const arrays = fc.array(fc.nat(50), { maxLength: 1_000, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(arrays, (keys) => {
       const items = [...keys.entries()];
       const compare = (a: number[], b: number[]) => a[1]! - b[1]!;

@@ -15,9 +15,9 @@ import { fc } from "../../support/property.ts";
 
 const range = (length: number) => Array.from({ length }, (_, n) => n);
 
-Deno.test("selectWorst() keeps an equal share of the worst items of each severity", () => {
+Deno.test("selectWorst() keeps an equal share of the worst items of each severity", async () => {
   const item = fc.record({ a: fc.nat(30), b: fc.nat(30) });
-  fc.assert(fc.property(fc.array(item, { size: "large" }), (items) => {
+  await fc.assert(fc.property(fc.array(item, { size: "large" }), (items) => {
     const selected = finishSteps(
       selectWorst(items, 6, [({ a }) => a, ({ b }) => b]),
     );

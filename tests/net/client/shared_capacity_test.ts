@@ -76,7 +76,7 @@ class Model {
 
 Deno.test("SharedCapacity runs every job, and never exceeds the limit", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.nat(8), { minLength: 1, maxLength: 8 }),
       fc.record({ limit: fc.integer({ min: 1, max: 9 }), jobMs: fc.nat(80) }),
       fc.integer({ min: 1, max: 8 }),
@@ -133,7 +133,7 @@ Deno.test("SharedCapacity fetches short jobs in batches", async () => {
 
 Deno.test("SharedCapacity starts a backlog in order of rank, whatever the latency", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.nat(12), { minLength: 2, maxLength: 8 }),
       fc.record({
         limit: fc.integer({ min: 1, max: 9 }),

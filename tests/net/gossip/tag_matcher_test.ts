@@ -11,7 +11,7 @@ function match(expression: string, value: string): boolean | string {
   return result.ok ? result.isMatch : result.reason;
 }
 
-Deno.test("match() agrees with RegExp on the syntax that both support", () => {
+Deno.test("match() agrees with RegExp on the syntax that both support", async () => {
   const atom = fc.constantFrom(
     ...["a", "b", ".", "[ab]", "[^a]", "[a-c]", "\\d", "\\.", "-", "\\W"],
     ...["(a|b)", "(?:ab|)", "(a*b)", "^", "$", "(ab?)", "[-.]"],
@@ -33,7 +33,7 @@ Deno.test("match() agrees with RegExp on the syntax that both support", () => {
     unit: fc.constantFrom("a", "b", "c", ".", "7", "-"),
     maxLength: 10,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(expression, text, (source, value) => {
       const expected = new RegExp(source).test(value);
       assert.equal(match(source, value), expected, `${source} on ${value}`);

@@ -236,7 +236,7 @@ Deno.test("the client survives random responses", async () => {
   const names = fc.constantFrom("ApiVersions", "Fetch");
   const bytes = fc.uint8Array({ max: 3, maxLength: 60, size: "max" });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       names,
       fc.oneof(bytes, fc.uint8Array()),
       async (name, response) => {

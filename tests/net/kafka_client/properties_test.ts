@@ -127,11 +127,11 @@ Deno.test("readConfig() names the key that is wrong, and no secret", () => {
   }
 });
 
-Deno.test("parseProperties() reads back any escaped value", () => {
+Deno.test("parseProperties() reads back any escaped value", async () => {
   const values = fc.array(fc.string({ unit: "binary" }).map((it) => it.trim()));
   const escape = (char: string) =>
     `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}\\\r\n `;
-  fc.assert(fc.property(values, (values) => {
+  await fc.assert(fc.property(values, (values) => {
     const lines = values.map((it, n) =>
       `k${n}=${it.replace(/[^\w]/g, escape)}\n`
     );
@@ -140,11 +140,11 @@ Deno.test("parseProperties() reads back any escaped value", () => {
   }));
 });
 
-Deno.test("readConfig() accepts or rejects a damaged file, and never crashes", () => {
+Deno.test("readConfig() accepts or rejects a damaged file, and never crashes", async () => {
   const edits = fc.array(
     fc.tuple(fc.nat(JAVA.length), fc.uint8Array({ maxLength: 3 })),
   );
-  fc.assert(fc.property(edits, (edits) => {
+  await fc.assert(fc.property(edits, (edits) => {
     const bytes = Buffer.from(`${JAVA}   `);
     for (const [at, part] of edits) bytes.set(part, at);
     try {

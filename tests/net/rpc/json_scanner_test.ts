@@ -36,8 +36,8 @@ Deno.test("splitValues() preserves numbers, keys and strings exactly", () => {
   );
 });
 
-Deno.test("splitValues() finds the values that JSON.parse finds", () => {
-  fc.assert(fc.property(fc.jsonValue(), fc.nat(3), (value, indent) => {
+Deno.test("splitValues() finds the values that JSON.parse finds", async () => {
+  await fc.assert(fc.property(fc.jsonValue(), fc.nat(3), (value, indent) => {
     const found = splitToStrings(JSON.stringify(value, null, indent));
     const expected = Array.isArray(value) ? value : [value];
     assert.deepEqual(found, expected.map((element) => JSON.stringify(element)));

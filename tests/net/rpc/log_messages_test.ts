@@ -45,8 +45,8 @@ Deno.test("decodeProduceRequest() gives single and many records the same form", 
   );
 });
 
-Deno.test("decodeProduceRequest() agrees with the generated code on any request", () => {
-  fc.assert(fc.property(
+Deno.test("decodeProduceRequest() agrees with the generated code on any request", async () => {
+  await fc.assert(fc.property(
     fc.record({
       log: fc.string({ maxLength: 20 }),
       values: fc.array(values, { maxLength: 8 }),
@@ -132,8 +132,8 @@ Deno.test("encodeProduceRequest() is read by the generated code", () => {
   ]);
 });
 
-Deno.test("encodeProduceResponse() and its decoder agree with the generated code", () => {
-  fc.assert(
+Deno.test("encodeProduceResponse() and its decoder agree with the generated code", async () => {
+  await fc.assert(
     fc.property(numbers, fc.integer({ min: 1, max: 1e6 }), (offset, count) => {
       const bytes = encodeProduceResponse({ offset, count });
       const message = fromBinary(ProduceResponseSchema, bytes);
@@ -166,8 +166,8 @@ Deno.test("encodeConsumeRequest() and its decoder agree with the generated code"
   assert.deepEqual(decodeConsumeRequest(bytes), request);
 });
 
-Deno.test("prependConsumeHead() produces a message that both decoders read", () => {
-  fc.assert(
+Deno.test("prependConsumeHead() produces a message that both decoders read", async () => {
+  await fc.assert(
     fc.property(numbers, numbers, fc.array(values), (base, time, values) => {
       const records = encodeValues(values);
       const buffer = new Uint8Array(CONSUME_HEAD_SIZE_MAX + records.length);
@@ -206,14 +206,14 @@ Deno.test("encodeConsumeRecord() puts the record in field 2 with its offset", ()
   assert.equal(message.record?.term, 0n);
 });
 
-Deno.test("decodeProduceRequest() either decodes a corrupted request or throws invalid_argument", () => {
+Deno.test("decodeProduceRequest() either decodes a corrupted request or throws invalid_argument", async () => {
   const bytes = encodeProduceRequest({
     log: "orders",
     records: encodeValues([Uint8Array.of(1, 2, 3, 4)]),
     producerId: 77n,
     sequence: 3,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, value) => {
       const damaged = bytes.slice();
       damaged[at] = value;

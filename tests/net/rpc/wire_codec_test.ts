@@ -34,7 +34,7 @@ function listOf(item) {
   return fc.array(item, { maxLength: 3 });
 }
 
-Deno.test("WireCodec agrees with the generated code on a topic's Produce request", () => {
+Deno.test("WireCodec agrees with the generated code on a topic's Produce request", async () => {
   const codec = new WireCodec(ProduceToTopicRequestSchema);
   const request = message({
     topic: name,
@@ -43,7 +43,7 @@ Deno.test("WireCodec agrees with the generated code on a topic's Produce request
     partitionCount: uint32,
     expectId: uint32,
   }, { partition: uint32 });
-  fc.assert(fc.property(request, (fields) => {
+  await fc.assert(fc.property(request, (fields) => {
     const bytes = encode(ProduceToTopicRequestSchema, {
       ...fields,
       records: VALUES,
@@ -53,7 +53,7 @@ Deno.test("WireCodec agrees with the generated code on a topic's Produce request
   }));
 });
 
-Deno.test("WireCodec agrees with the generated code on a Transact request", () => {
+Deno.test("WireCodec agrees with the generated code on a Transact request", async () => {
   const codec = new WireCodec(TransactRequestSchema);
   const condition = message(
     { key: fc.uint8Array({ minLength: 1 }), absent: fc.boolean() },
@@ -96,7 +96,7 @@ Deno.test("WireCodec agrees with the generated code on a Transact request", () =
     producerId,
     sequence: uint64,
   }, { idempotencyKey: name, idempotencyTtlMs: uint64 });
-  fc.assert(fc.property(request, (fields) => {
+  await fc.assert(fc.property(request, (fields) => {
     const withRecords = (records, jobRecord) => ({
       ...fields,
       appends: fields.appends.map((append) => ({

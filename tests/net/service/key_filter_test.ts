@@ -22,12 +22,12 @@ async function withClient(test) {
   }
 }
 
-Deno.test("filterChunk() covers every offset once and keeps each record's time", () => {
+Deno.test("filterChunk() covers every offset once and keeps each record's time", async () => {
   const record = fc.record({
     key: fc.constantFrom("", "a", "ab", "b"),
     isLater: fc.boolean(),
   });
-  fc.assert(fc.property(
+  await fc.assert(fc.property(
     fc.array(record, { minLength: 1, maxLength: 30 }),
     fc.constantFrom("", "a", "c"),
     fc.constantFrom("first", "all"),

@@ -24,7 +24,7 @@ Deno.test("parseRules() reads the example of docs/reference/access.md", async ()
   assert.equal(parse(code).length, 7);
 });
 
-Deno.test("parseRules() reads every grant that formatRules() writes", () => {
+Deno.test("parseRules() reads every grant that formatRules() writes", async () => {
   const name = fc.array(
     fc.constantFrom(..."a:*% #,\"é'\u2028😀", "%41", "cluster", "role:"),
     { minLength: 1, maxLength: 4 },
@@ -33,7 +33,7 @@ Deno.test("parseRules() reads every grant that formatRules() writes", () => {
     name,
     isPrefix,
   }));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom("log", "group", "cursor"),
       pattern,
@@ -97,7 +97,7 @@ Deno.test("parseRules() names the line of a mistake", () => {
   assert.throws(() => parse(`${toFile([])}\ndeny a all:*`), /follows the line/);
 });
 
-Deno.test("toBatches() never allows what both ends deny, or uses a third quota", () => {
+Deno.test("toBatches() never allows what both ends deny, or uses a third quota", async () => {
   const grants = ["allow", "deny"].flatMap((effect) =>
     ["u", "role:a", "role:b"].flatMap((who) =>
       ["x", "*"].map((log) => `${effect} ${who} consume:${log}`)
@@ -130,7 +130,7 @@ Deno.test("toBatches() never allows what both ends deny, or uses a third quota",
       quota: find("quota u") ?? find("quota *"),
     };
   };
-  fc.assert(
+  await fc.assert(
     fc.property(state(1), state(3), (current, wanted) => {
       const ends = [current, wanted].map(evaluate);
       const stored = new Map(current.map((rule) => [ruleKey(rule), rule]));

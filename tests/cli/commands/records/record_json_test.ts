@@ -25,7 +25,7 @@ function readAll(input: string) {
   return { records, values, warnings };
 }
 
-Deno.test("recordToJson() writes UTF-8 as strings, and any bytes survive a round trip", () => {
+Deno.test("recordToJson() writes UTF-8 as strings, and any bytes survive a round trip", async () => {
   const shown = recordToJson({
     offset: 1,
     appendTimeMs: 5,
@@ -38,7 +38,7 @@ Deno.test("recordToJson() writes UTF-8 as strings, and any bytes survive a round
     key_base64: "/w==",
     value: "hé",
   });
-  fc.assert(fc.property(
+  await fc.assert(fc.property(
     fc.uint8Array(),
     fc.oneof(fc.uint8Array(), fc.string().map((text) => utf8.encode(text))),
     (key, value) => {

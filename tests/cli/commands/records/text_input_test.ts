@@ -101,7 +101,7 @@ Deno.test("LineSplitter matches String.split() for any chunk boundaries", async 
     fc.string({ unit: fc.constantFrom("a", "b", "\r", "\n"), maxLength: 5 }),
   );
   const delimiter = fc.constantFrom("\n", "\r\n", "ab", "aa", "aba");
-  await fc.assert(fc.asyncProperty(parts, delimiter, async (parts, by) => {
+  await fc.assert(fc.property(parts, delimiter, async (parts, by) => {
     const expected = parts.join("").split(by);
     if (expected.at(-1) === "") expected.pop();
     assert.deepEqual(await splitRecords(parts, by), expected);

@@ -156,9 +156,9 @@ function execute(
   ).join();
 }
 
-Deno.test("Cursors matches the reference model and round-trips through encode()", () => {
+Deno.test("Cursors matches the reference model and round-trips through encode()", async () => {
   const seen = new Map<string, number>();
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(operation, { minLength: 40, maxLength: 60 }),
       (operations) => {

@@ -36,8 +36,8 @@ function createState(): Sections {
   return sections;
 }
 
-Deno.test("scanNames() yields each lasting log once and in order while logs change", () => {
-  fc.assert(
+Deno.test("scanNames() yields each lasting log once and in order while logs change", async () => {
+  await fc.assert(
     fc.property(CHANGES, (changes) => {
       const sections = createState();
       const { logs } = sections;

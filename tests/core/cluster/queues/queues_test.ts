@@ -209,9 +209,9 @@ Deno.test("decodeQueueCommand() round-trips the output of encodeQueueCommand()",
   }
 });
 
-Deno.test("OffsetRuns behaves like a set of offsets for any order of additions", () => {
+Deno.test("OffsetRuns behaves like a set of offsets for any order of additions", async () => {
   const run = fc.tuple(fc.nat(60), fc.integer({ min: 1, max: 6 }));
-  fc.assert(fc.property(fc.array(run, { maxLength: 40 }), (additions) => {
+  await fc.assert(fc.property(fc.array(run, { maxLength: 40 }), (additions) => {
     const runs = new OffsetRuns(5);
     const known = new Set([0, 1, 2, 3, 4]);
     for (const [start, length] of additions) {

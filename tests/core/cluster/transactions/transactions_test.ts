@@ -125,7 +125,7 @@ Deno.test("encode() is empty until the first init, and then keeps its layout", (
   );
 });
 
-Deno.test("Transactions agrees with a model of interleaved producers across restarts", () => {
+Deno.test("Transactions agrees with a model of interleaved producers across restarts", async () => {
   const action = fc.constantFrom(
     "send",
     "send",
@@ -139,7 +139,7 @@ Deno.test("Transactions agrees with a model of interleaved producers across rest
     fc.tuple(action, fc.nat(2), fc.integer({ min: 1, max: 2 })),
     { minLength: 30 },
   );
-  fc.assert(fc.property(steps, (steps) => {
+  await fc.assert(fc.property(steps, (steps) => {
     const state = new StateMachine();
     const { transactions } = state;
     const producers = ["a", "b", "c"].map((id) => state.init(id));

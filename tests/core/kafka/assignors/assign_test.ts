@@ -91,8 +91,8 @@ const smallGroup = fc.record({
 });
 
 for (const name of ["uniform", "range"] as const) {
-  Deno.test(`assign() with ${name} gives each partition to exactly one subscriber`, () => {
-    fc.assert(fc.property(smallGroup, smallGroup, (old, group) => {
+  Deno.test(`assign() with ${name} gives each partition to exactly one subscriber`, async () => {
+    await fc.assert(fc.property(smallGroup, smallGroup, (old, group) => {
       const before = assign(name, createMembers(old.subscriptions), old.counts);
       const members = createMembers(group.subscriptions, before);
       const result = assign(name, members, group.counts);
@@ -108,8 +108,8 @@ for (const name of ["uniform", "range"] as const) {
   });
 }
 
-Deno.test("assign() with uniform reaches the best balance with the fewest moves", () => {
-  fc.assert(
+Deno.test("assign() with uniform reaches the best balance with the fewest moves", async () => {
+  await fc.assert(
     fc.property(smallGroup, smallGroup, (old, { subscriptions, counts }) => {
       const previous = [
         assign("range", createMembers(old.subscriptions), old.counts),
@@ -128,9 +128,9 @@ Deno.test("assign() with uniform reaches the best balance with the fewest moves"
   );
 });
 
-Deno.test("assign() with uniform moves only the partitions of a member that joins or leaves", () => {
+Deno.test("assign() with uniform moves only the partitions of a member that joins or leaves", async () => {
   const size = fc.integer({ min: 1, max: 60 });
-  fc.assert(fc.property(size, fc.nat(200), fc.nat(200), (size, a, b) => {
+  await fc.assert(fc.property(size, fc.nat(200), fc.nat(200), (size, a, b) => {
     const run = (size: number, previous?: Result) =>
       assign(
         "uniform",

@@ -160,16 +160,18 @@ Deno.test("decompress() applies the budget to a large output exactly", () => {
   }
 });
 
-Deno.test("decompress() copies literals and overlapping matches of any length", () => {
+Deno.test("decompress() copies literals and overlapping matches of any length", async () => {
   const pattern = fc.uint8Array({ minLength: 1, maxLength: 40, size: "max" });
-  fc.assert(fc.property(fc.array(fc.tuple(pattern, fc.nat(700))), (parts) => {
-    const plain = Buffer.concat([
-      seededBytes(300),
-      ...parts.map(([bytes, length]) => Buffer.alloc(length, bytes)),
-    ]);
-    assert.deepEqual(run(LZ4, compressLz4(plain)), plain);
-    assert.deepEqual(run(SNAPPY, compressSnappy(plain)), plain);
-  }));
+  await fc.assert(
+    fc.property(fc.array(fc.tuple(pattern, fc.nat(700))), (parts) => {
+      const plain = Buffer.concat([
+        seededBytes(300),
+        ...parts.map(([bytes, length]) => Buffer.alloc(length, bytes)),
+      ]);
+      assert.deepEqual(run(LZ4, compressLz4(plain)), plain);
+      assert.deepEqual(run(SNAPPY, compressSnappy(plain)), plain);
+    }),
+  );
 });
 
 Deno.test("decompress() reports the frames that some clients reject as unportable", () => {

@@ -25,7 +25,7 @@ function recordsWithLengths(lengths: readonly number[]) {
 
 Deno.test("read() returns any part of a large entry, in any order", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(
         fc.oneof(
           fc.nat(40),

@@ -31,7 +31,7 @@ const anyRead = fc.record({
 
 Deno.test("read() returns the appended records for any request", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.integer({ min: 100, max: 1_500 }),
       fc.array(anyEntry, { maxLength: 25 }),
       fc.array(anyRead, { minLength: 1, maxLength: 12 }),

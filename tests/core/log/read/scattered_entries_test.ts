@@ -90,7 +90,7 @@ Deno.test("read() returns the records of interleaved logs, whatever their entrie
     isNewTerm: fc.nat(50).map((n) => n === 50),
   });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(anyEntry, { minLength: 50, maxLength: 400, size: "max" }),
       fc.integer({ min: 2 * KIB, max: 200 * KIB }),
       fc.integer({ min: 20 * KIB, max: 200 * KIB }),

@@ -43,9 +43,9 @@ const jobs = fc.record({
   })),
 });
 
-Deno.test("encodeLetter() stays within the record limit and preserves the job", () => {
+Deno.test("encodeLetter() stays within the record limit and preserves the job", async () => {
   const limits = fc.integer({ min: 1_024, max: 5_000 });
-  fc.assert(fc.property(jobs, limits, (job, limit) => {
+  await fc.assert(fc.property(jobs, limits, (job, limit) => {
     const { records, count } = encodeLetter(job, FAILURE, limit);
     const check = checkRecords(records);
     assert.ok(check.ok && check.longestBytes <= limit && check.count === count);

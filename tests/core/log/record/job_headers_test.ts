@@ -58,8 +58,8 @@ Deno.test("parseNotBefore() reads each time format, and checkNotBefore() warns o
   }
 });
 
-Deno.test("parseNotBefore() agrees with Date on ISO times", () => {
-  fc.assert(fc.property(
+Deno.test("parseNotBefore() agrees with Date on ISO times", async () => {
+  await fc.assert(fc.property(
     fc.integer({ min: 0, max: YEAR_9999_END_MS }),
     (timeMs) =>
       parseNotBefore(headers(new Date(timeMs).toISOString())) === timeMs,

@@ -33,8 +33,8 @@ const anyRecord = fc.record({
   type: fc.integer({ min: 0, max: 0xffff_ffff }),
 }, PLAIN);
 
-Deno.test("encodeRecords() and decodeRecords() round-trip", () => {
-  fc.assert(
+Deno.test("encodeRecords() and decodeRecords() round-trip", async () => {
+  await fc.assert(
     fc.property(fc.array(anyRecord, { maxLength: 5 }), (records) => {
       const encoded = encodeRecords(records);
       const check = checkRecords(encoded);
@@ -50,8 +50,8 @@ Deno.test("encodeRecords() and decodeRecords() round-trip", () => {
   );
 });
 
-Deno.test("skipRecords() finds where each record begins", () => {
-  fc.assert(
+Deno.test("skipRecords() finds where each record begins", async () => {
+  await fc.assert(
     fc.property(fc.array(anyRecord, { minLength: 1 }), (records) => {
       const encoded = encodeRecords(records);
       records.forEach((record, i) => {
@@ -70,8 +70,8 @@ Deno.test("encodeRecords() of two batches equals their concatenated encodings", 
   assert.deepEqual(encodeRecords([a, b]), joined);
 });
 
-Deno.test("checkRecords() never throws and counts what it accepts", () => {
-  fc.assert(
+Deno.test("checkRecords() never throws and counts what it accepts", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(...FRAGMENTS)), (parts) => {
       const encoded = new Uint8Array(parts.flat());
       const check = checkRecords(encoded);

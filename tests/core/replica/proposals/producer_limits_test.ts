@@ -110,7 +110,7 @@ Deno.test("the oldest fence is evicted and counted if there are too many", () =>
   assert.deepEqual(table.countEvictions(), [5, 0, 1]);
 });
 
-Deno.test("a table that is decoded from snapshots evicts like one that is not", () => {
+Deno.test("a table that is decoded from snapshots evicts like one that is not", async () => {
   const step = fc.tuple(
     fc.nat(11),
     fc.nat(40),
@@ -118,7 +118,7 @@ Deno.test("a table that is decoded from snapshots evicts like one that is not", 
     fc.nat(2),
     fc.boolean(),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(step, { minLength: 30 }),
       fc.nat(10),

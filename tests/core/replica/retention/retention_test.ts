@@ -319,7 +319,7 @@ const anySteps = fc.array(
 
 Deno.test("retention keeps exactly the records within both limits, for any sizes and ages", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       anySteps,
       fc.constantFrom(Infinity, 1, 900, 5_000),
       fc.constantFrom(Infinity, 10_000, 60_000),

@@ -117,7 +117,7 @@ function damaged(
 Deno.test("read() never returns an outdated vote after a crash and a single fault", async () => {
   const outcomes = { newest: 0, unpromised: 0, refused: 0 };
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.nat({ max: 60 }),
       fc.nat(),
       DAMAGE,

@@ -99,13 +99,13 @@ Deno.test("decodeMessage() round-trips an indirect ping", () => {
   });
 });
 
-Deno.test("lzwDecompress() round-trips any input", () => {
+Deno.test("lzwDecompress() round-trips any input", async () => {
   // Small alphabets produce long dictionary entries, and long inputs clear the
   // dictionary.
   const input = fc.integer({ min: 1, max: 255 }).chain((maxByte) =>
     fc.uint8Array({ maxLength: 40_000, size: "max", max: maxByte })
   );
-  fc.assert(
+  await fc.assert(
     fc.property(input, (plain) => {
       const back = lzwDecompress(lzwCompress(plain), plain.length);
       assert.deepEqual(back, new Uint8Array(plain));
@@ -114,12 +114,12 @@ Deno.test("lzwDecompress() round-trips any input", () => {
   );
 });
 
-Deno.test("formatIp() and parseIp() are inverses", () => {
+Deno.test("formatIp() and parseIp() are inverses", async () => {
   const address = fc.oneof(
     fc.uint8Array({ minLength: 4, maxLength: 4 }),
     fc.uint8Array({ minLength: 16, maxLength: 16 }),
   );
-  fc.assert(fc.property(address, (bytes) => {
+  await fc.assert(fc.property(address, (bytes) => {
     const text = formatIp(bytes)!;
     assert.equal(formatIp(parseIp(text)!), text);
     if (bytes.length === 4) assert.deepEqual(parseIp(text), bytes);
@@ -179,7 +179,7 @@ const node: fc.Arbitrary<PushPullNode> = fc.record({
   versions: fc.constant(VERSIONS),
 }, { noNullPrototype: true });
 
-Deno.test("StreamReader reads a push/pull in chunks of any size", () => {
+Deno.test("StreamReader reads a push/pull in chunks of any size", async () => {
   const parts = fc.record({
     isJoin: fc.boolean(),
     nodes: fc.array(node, { maxLength: 20 }),
@@ -187,7 +187,7 @@ Deno.test("StreamReader reads a push/pull in chunks of any size", () => {
     form: fc.constantFrom("plain", "compressed"),
     chunkBytes: fc.integer({ min: 1, max: 400 }),
   });
-  fc.assert(fc.property(parts, ({ form, chunkBytes, ...state }) => {
+  await fc.assert(fc.property(parts, ({ form, chunkBytes, ...state }) => {
     const plain = encodePushPull(state);
     const bytes = form === "plain" ? plain : encodeCompressed(plain);
     const reader = new StreamReader(PLAIN, "dialled_by_peer");

@@ -85,7 +85,7 @@ Deno.test("the store matches assistant-stream's in-memory store despite lost req
     });
     let count = 0;
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(call, { minLength: 10, maxLength: 20 }),
         async (calls) => {
           const id = `chat:${count++}`;

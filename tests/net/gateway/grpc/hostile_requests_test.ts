@@ -67,7 +67,7 @@ Deno.test("arbitrary bytes never cause an internal error", async () => {
       .map(([tag, rest]) => Uint8Array.of(tag, ...rest)),
   );
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(...UNARY),
       bytes,
       async (path, message) => {
@@ -95,7 +95,7 @@ Deno.test("Consume and ConsumeStream handle any offset, size, start and consiste
     consistency: fc.constantFrom("local" as const, "linearizable" as const),
   });
   await fc.assert(
-    fc.asyncProperty(request, async (consume) => {
+    fc.property(request, async (consume) => {
       const bytes = encodeConsumeRequest(consume);
       await assertNoInternalError(pair.client, "/log.v1.Log/Consume", bytes);
       const stream = pair.client.serverStream(

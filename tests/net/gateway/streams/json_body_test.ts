@@ -17,8 +17,8 @@ Deno.test("joinMessages() quotes the records that are not JSON", () => {
   );
 });
 
-Deno.test("joinMessages() returns one JSON element for any record", () => {
-  fc.assert(fc.property(fc.array(fc.uint8Array()), (messages) => {
+Deno.test("joinMessages() returns one JSON element for any record", async () => {
+  await fc.assert(fc.property(fc.array(fc.uint8Array()), (messages) => {
     assert.equal(JSON.parse(join(messages)).length, messages.length);
   }));
 });

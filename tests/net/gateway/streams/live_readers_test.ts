@@ -236,7 +236,7 @@ Deno.test("readers that join, stall and leave at any time receive the text that 
     fc.boolean(),
   );
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(piece, { minLength: 10, maxLength: 30 }),
       fc.array(step, { minLength: 10, maxLength: 40 }),
       async (pieces, steps) => {

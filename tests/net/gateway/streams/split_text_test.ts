@@ -102,9 +102,9 @@ Deno.test("text arrives intact however it is split, also across reconnects", asy
     "\r\n",
   );
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(pieces, { maxLength: 12 }),
-      fc.infiniteStream(fc.integer({ min: 1, max: 4 })),
+      fc.iterator(fc.integer({ min: 1, max: 4 })),
       fc.boolean(),
       async (parts, sizes, reconnects) => {
         const text = `a${parts.join("")}`;

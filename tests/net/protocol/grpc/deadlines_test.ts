@@ -5,7 +5,7 @@ import { DeadlineQueue } from "../../../../net/protocol/grpc/call_times.ts";
 import { fc } from "../../../support/property.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
-Deno.test("add() fires each deadline once, never early, at most a tick late", () => {
+Deno.test("add() fires each deadline once, never early, at most a tick late", async () => {
   const delays = fc.array(
     fc.integer({ min: 0, max: 80_000 }).map((n) => n / 4),
     {
@@ -13,7 +13,7 @@ Deno.test("add() fires each deadline once, never early, at most a tick late", ()
       maxLength: 50,
     },
   );
-  fc.assert(fc.property(delays, fc.nat(), (delaysMs, removed) => {
+  await fc.assert(fc.property(delays, fc.nat(), (delaysMs, removed) => {
     const time = new VirtualTime();
     const queue = new DeadlineQueue(time, time);
     const start = time.monotonicMs();

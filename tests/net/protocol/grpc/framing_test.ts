@@ -23,12 +23,12 @@ function decodeAll(decoder: MessageDecoder, chunk: Uint8Array): Uint8Array[] {
   return messages;
 }
 
-Deno.test("next() returns the same messages however the input is split into chunks", () => {
+Deno.test("next() returns the same messages however the input is split into chunks", async () => {
   const message = fc.record({
     bytes: fc.uint8Array({ maxLength: 200 }),
     encoding: fc.constantFrom<Encoding>("plain", "compressed"),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(message, { maxLength: 20 }),
       fc.array(fc.integer({ min: 1, max: 300 }), { minLength: 1 }),

@@ -49,8 +49,8 @@ Deno.test("getAllBinary() rejects invalid base64", () => {
   assert.throws(() => metadata.getAllBinary("k-bin"), ProglogError);
 });
 
-Deno.test("getAllBinary() returns the bytes that were passed to append()", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
+Deno.test("getAllBinary() returns the bytes that were passed to append()", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
     const sent = Metadata.of({ "k-bin": bytes });
     const field = sent.fields()[0]?.[1] ?? "";
     assert.ok(!field.includes("="), "sent without padding");

@@ -21,8 +21,8 @@ Deno.test("encodeMessage() escapes %, outer spaces and bytes outside printable A
   assert.equal(encodeMessage(" not  "), "%20not%20%20");
 });
 
-Deno.test("decodeMessage() reverses encodeMessage()", () => {
-  fc.assert(fc.property(fc.string({ unit: "grapheme" }), (text) => {
+Deno.test("decodeMessage() reverses encodeMessage()", async () => {
+  await fc.assert(fc.property(fc.string({ unit: "grapheme" }), (text) => {
     const encoded = encodeMessage(text);
     assert.match(encoded, /^[ -~]*$/);
     assert.equal(decodeMessage(encoded), text);
@@ -33,8 +33,8 @@ Deno.test("decodeMessage() leaves invalid escapes unchanged", () => {
   assert.equal(decodeMessage("50% %zz %4"), "50% %zz %4");
 });
 
-Deno.test("readStatus() recovers the code, message and details from encodeStatus()", () => {
-  fc.assert(
+Deno.test("readStatus() recovers the code, message and details from encodeStatus()", async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 16 }),
       fc.string(),

@@ -29,8 +29,8 @@ for (
   });
 }
 
-Deno.test("formatTimeout() rounds up by at most one unit", () => {
-  fc.assert(
+Deno.test("formatTimeout() rounds up by at most one unit", async () => {
+  await fc.assert(
     fc.property(fc.double({ min: 0, max: 1e12, noNaN: true }), (timeoutMs) => {
       const text = formatTimeout(timeoutMs);
       assert.match(text, /^\d{1,8}[mSMH]$/);

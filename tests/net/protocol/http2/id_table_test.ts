@@ -4,13 +4,13 @@ import assert from "node:assert/strict";
 import { IdTable } from "../../../../net/protocol/http2/mod.ts";
 import { fc } from "../../../support/property.ts";
 
-Deno.test("IdTable behaves like a Map for any sequence of insertions and deletions", () => {
+Deno.test("IdTable behaves like a Map for any sequence of insertions and deletions", async () => {
   // Use few distinct IDs, some of which hash to the same slot, to exercise
   // collisions.
   const id = fc.integer({ min: 1, max: 40 })
     .map((n) => n % 3 === 0 ? n * 128 + 1 : n);
   const change = fc.record({ id, isSet: fc.boolean() });
-  fc.assert(fc.property(
+  await fc.assert(fc.property(
     fc.array(change, { minLength: 1, maxLength: 400 }),
     (changes) => {
       const table = new IdTable<number>();

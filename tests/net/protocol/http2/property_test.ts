@@ -94,9 +94,9 @@ for (const role of ["client", "server"] as const) {
       assert.deepEqual(receiveInChunks(role, single), atOnce);
     });
 
-    Deno.test(`receive() on a ${role} gives the same result for sequence ${index} in random chunks`, () => {
+    Deno.test(`receive() on a ${role} gives the same result for sequence ${index} in random chunks`, async () => {
       const atOnce = receiveInChunks(role, [bytes]);
-      fc.assert(fc.property(
+      await fc.assert(fc.property(
         fc.array(fc.nat(), { maxLength: 30 }),
         (positions) => {
           assert.deepEqual(
@@ -235,8 +235,8 @@ class Upload {
   }
 }
 
-Deno.test("sendData() and releaseCredit() conserve bytes and windows in any order", () => {
-  fc.assert(
+Deno.test("sendData() and releaseCredit() conserve bytes and windows in any order", async () => {
+  await fc.assert(
     fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
       const upload = new Upload();
       upload.deliver([]);

@@ -20,7 +20,7 @@ function createMessage(length: number, seed: number): Uint8Array {
   return message;
 }
 
-Deno.test("FrameReader returns intact messages while chunks and released messages are reused", () => {
+Deno.test("FrameReader returns intact messages while chunks and released messages are reused", async () => {
   const length = fc.oneof(fc.nat(300), fc.nat(70 * KIB), fc.nat(400 * KIB));
   const reads = fc.array(
     fc.record({
@@ -32,7 +32,7 @@ Deno.test("FrameReader returns intact messages while chunks and released message
   );
   const shared = new Uint8Array(65 * KIB);
   setPoolCapacity(4096 * KIB);
-  fc.assert(fc.property(fc.array(length), reads, (lengths, reads) => {
+  await fc.assert(fc.property(fc.array(length), reads, (lengths, reads) => {
     const sent = lengths.map(createMessage);
     let stream = concatBytes(sent.flatMap((message) => encodeFrame([message])));
     const reader = new FrameReader();

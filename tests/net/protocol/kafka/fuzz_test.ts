@@ -162,12 +162,12 @@ Deno.test("every request survives a round trip, and a damaged one fails only as 
   }
 });
 
-Deno.test("FrameReader returns the same messages however the stream is split", () => {
+Deno.test("FrameReader returns the same messages however the stream is split", async () => {
   const messages = fc.array(fc.uint8Array({ maxLength: 300, size: "max" }));
   const steps = fc.array(
     fc.tuple(fc.integer({ min: 1, max: 400 }), fc.boolean()),
   );
-  fc.assert(fc.property(messages, steps, (sent, steps) => {
+  await fc.assert(fc.property(messages, steps, (sent, steps) => {
     let stream: Uint8Array = concatBytes(
       sent.flatMap((message) => encodeFrame([message])),
     );
@@ -185,9 +185,9 @@ Deno.test("FrameReader returns the same messages however the stream is split", (
   }));
 });
 
-Deno.test("FrameReader rejects a negative or excessive size before the message arrives", () => {
+Deno.test("FrameReader rejects a negative or excessive size before the message arrives", async () => {
   const sizes = fc.oneof(fc.integer({ max: -1 }), fc.integer({ min: 301 }));
-  fc.assert(fc.property(sizes, (size) => {
+  await fc.assert(fc.property(sizes, (size) => {
     const reader = new FrameReader();
     reader.push(Uint8Array.of(size >> 24, size >> 16, size >> 8, size));
     assert.throws(() => reader.peekPartial(300), { code: "too_large" });

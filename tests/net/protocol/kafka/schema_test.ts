@@ -104,12 +104,12 @@ Deno.test("malformed input is reported as corrupt", () => {
   }
 });
 
-Deno.test("MessageReader.string() does not depend on the strings before it", () => {
+Deno.test("MessageReader.string() does not depend on the strings before it", async () => {
   // These bytes form ASCII, "é" in UTF-8 and in Latin-1, and invalid sequences.
   const text = fc.array(fc.constantFrom(0x61, 0x62, 0xc3, 0xa9, 0xe9, 0xfd), {
     maxLength: 3,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(text, { minLength: 100, maxLength: 200 }), (texts) => {
       const message = texts.flatMap((bytes) => [0, bytes.length, ...bytes]);
       const reader = new MessageReader(Uint8Array.from(message), CLASSIC);
@@ -123,13 +123,13 @@ Deno.test("MessageReader.string() does not depend on the strings before it", () 
   );
 });
 
-Deno.test("MessageWriter keeps the strings of interleaved messages apart", () => {
+Deno.test("MessageWriter keeps the strings of interleaved messages apart", async () => {
   const step = fc.tuple(
     fc.nat(39),
     fc.constantFrom("a", "b", "\x7f", "\x80", "€"),
     fc.nat(140),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 100, maxLength: 200 }), (steps) => {
       const messages = Array.from({ length: 40 }, () => ({
         writer: new MessageWriter(CLASSIC),

@@ -18,8 +18,8 @@ function createTopic(length: number, n: number) {
   return { name: `topic-${n}`, partitions, topicAuthorizedOperations: n };
 }
 
-Deno.test("encodeResponseInSteps() writes the same bytes as encodeResponse()", () => {
-  fc.assert(
+Deno.test("encodeResponseInSteps() writes the same bytes as encodeResponse()", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.nat(200)),
       fc.nat(METADATA.versionMax),

@@ -121,7 +121,7 @@ Deno.test("checkAuthority() accepts no sequence of changes that gives access tha
     };
     let gainCount = 0;
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         pick("alter", "admin"),
         fc.array(entries, { minLength: 8, maxLength: 16 }),
         fc.array(requests, { maxLength: 60, size: "max" }),

@@ -129,7 +129,7 @@ Deno.test("findByRecordTime() agrees with a scan after appends, trims and compac
   });
   const steps = fc.array(step, { minLength: 1, maxLength: 6 });
   await fc.assert(
-    fc.asyncProperty(steps, async (steps) => {
+    fc.property(steps, async (steps) => {
       const { log, search } = setUp();
       for (
         const { appended, trimmed, removed, removesLatest, times } of steps

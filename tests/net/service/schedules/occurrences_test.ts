@@ -59,7 +59,7 @@ Deno.test("parseOccurrences() keeps the spacing of a frequent schedule when dayl
   }
 });
 
-Deno.test("parseOccurrences() finds the same occurrences in both directions around a change of offset", () => {
+Deno.test("parseOccurrences() finds the same occurrences in both directions around a change of offset", async () => {
   const changes = [
     [BERLIN, "2027-03-28T01:00Z"],
     [BERLIN, "2027-10-31T01:00Z"],
@@ -70,7 +70,7 @@ Deno.test("parseOccurrences() finds the same occurrences in both directions arou
     ["America/Santiago", "2027-04-04T03:00Z"],
     ["America/Santiago", "2027-09-05T04:00Z"],
   ];
-  fc.assert(fc.property(
+  await fc.assert(fc.property(
     fc.constantFrom(...changes),
     fc.constantFrom("0", "30", "0,30", "15-17", "*/20"),
     fc.constantFrom("*", "0", "2", "1-3", "2,23", "*/2"),

@@ -50,7 +50,7 @@ function patternBytes(length: number): Uint8Array {
   return Uint8Array.from({ length }, (_, n) => n * 31 + (n >> 8));
 }
 
-Deno.test("messages survive framing and reassembly for any chunk size", () => {
+Deno.test("messages survive framing and reassembly for any chunk size", async () => {
   const sizes = fc.oneof(
     fc.nat({ max: 300 }),
     fc.constantFrom(
@@ -63,7 +63,7 @@ Deno.test("messages survive framing and reassembly for any chunk size", () => {
   const messages = fc.array(fc.array(sizes, { maxLength: 4 }), {
     maxLength: 4,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(messages, fc.integer({ min: 1, max: 70_000 }), (sizes, cut) => {
       const queue = new FrameQueue({ queuedMaxBytes: Infinity });
       const sent = sizes.map((pieces) => pieces.map(patternBytes));
@@ -149,8 +149,8 @@ Deno.test("MessageAssembler rejects a message above the size limit", () => {
   assert.throws(() => assembler.addPart(patternBytes(6)), { code: "corrupt" });
 });
 
-Deno.test("FrameReader throws only `corrupt` for arbitrary input", () => {
-  fc.assert(
+Deno.test("FrameReader throws only `corrupt` for arbitrary input", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 40 })), (chunks) => {
       try {
         read(chunks);
@@ -161,7 +161,7 @@ Deno.test("FrameReader throws only `corrupt` for arbitrary input", () => {
   );
 });
 
-Deno.test("decodeHello() reverses encodeHello() and rejects truncated input", () => {
+Deno.test("decodeHello() reverses encodeHello() and rejects truncated input", async () => {
   const text = fc.string({ unit: "grapheme", maxLength: 30 });
   const hello = fc.record({
     lane: fc.constantFrom(...LANES),
@@ -171,7 +171,7 @@ Deno.test("decodeHello() reverses encodeHello() and rejects truncated input", ()
     processId: text,
     address: text,
   }, { noNullPrototype: true });
-  fc.assert(
+  await fc.assert(
     fc.property(hello, fc.nat(), (hello, cut) => {
       const bytes = encodeHello(hello);
       assert.deepEqual(decodeHello(bytes), hello);

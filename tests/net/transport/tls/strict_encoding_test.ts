@@ -31,7 +31,7 @@ Deno.test("findEncodingProblem() rejects every certificate whose key the runtime
     name === "self_signed.pem"
   );
   assert.equal(await skipsProof(der), false);
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.noBias(fc.nat(der.length - 1)),
     fc.oneof(fc.constantFrom(1, 0x20, 0x80), fc.integer({ min: 1, max: 255 })),
     async (position, mask) => {

@@ -290,7 +290,7 @@ class FollowModel {
 
 Deno.test("followFile() appends every line once and in order, or warns about its loss", () =>
   fc.assert(
-    fc.asyncProperty(setups, steps, async (setup, steps) => {
+    fc.property(setups, steps, async (setup, steps) => {
       const model = new FollowModel(setup);
       await using _ = model.fixture;
       await model.toggleFollower();

@@ -56,9 +56,9 @@ for (const { name, hex } of INVALID) {
   });
 }
 
-Deno.test("readHuffman() reverses writeHuffman()", () => {
+Deno.test("readHuffman() reverses writeHuffman()", async () => {
   const byte = fc.integer({ min: 0, max: 255 });
-  fc.assert(fc.property(fc.array(byte, { maxLength: 100 }), (codes) => {
+  await fc.assert(fc.property(fc.array(byte, { maxLength: 100 }), (codes) => {
     const text = String.fromCharCode(...codes);
     assert.equal(decode(encode(text)), text);
   }));

@@ -45,8 +45,8 @@ for (const { name, hex } of INVALID) {
   });
 }
 
-Deno.test("readInteger() reverses writeInteger()", () => {
-  fc.assert(fc.property(
+Deno.test("readInteger() reverses writeInteger()", async () => {
+  await fc.assert(fc.property(
     fc.integer({ min: 0, max: INTEGER_MAX }),
     fc.integer({ min: 1, max: 8 }),
     (value, prefixBits) => {

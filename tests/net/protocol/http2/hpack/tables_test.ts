@@ -64,8 +64,8 @@ const step = fc.oneof(
   },
 );
 
-Deno.test("decode() reverses encode() for any sequence of lists and table sizes", () => {
-  fc.assert(
+Deno.test("decode() reverses encode() for any sequence of lists and table sizes", async () => {
+  await fc.assert(
     fc.property(
       fc.array(list, { minLength: 5, maxLength: 5 }),
       fc.array(step, { maxLength: 60 }),

@@ -241,7 +241,7 @@ Deno.test("decodeBatches() stores no timestamps for LogAppendTime", () => {
   );
 });
 
-Deno.test("encodeBatch() returns what decodeBatches() was given", () => {
+Deno.test("encodeBatch() returns what decodeBatches() was given", async () => {
   const hex = fc.uint8Array({ maxLength: 150, size: "max" }).map((bytes) =>
     bytes.toHex()
   );
@@ -255,7 +255,7 @@ Deno.test("encodeBatch() returns what decodeBatches() was given", () => {
     value: field,
     headers: fc.array(fc.tuple(name, field), { maxLength: 3 }),
   });
-  fc.assert(fc.property(fc.array(record, { minLength: 1 }), (fields) => {
+  await fc.assert(fc.property(fc.array(record, { minLength: 1 }), (fields) => {
     const sent = fields.map((fields, offset) => ({ ...fields, offset }));
     const { records, count, longestBytes } = decodeValid(buildBatch(sent));
     assert.deepEqual(checkRecords(records), { ok: true, count, longestBytes });

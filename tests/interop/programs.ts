@@ -402,7 +402,11 @@ const KAFKAJS = "kafkajs@2.2.4";
 export function kafkaJs() {
   return {
     name: "node with kafkajs",
-    env: { NODE_PATH: join(cacheDirectory("kafkajs"), "node_modules") },
+    env: {
+      NODE_PATH: join(cacheDirectory("kafkajs"), "node_modules"),
+      // KafkaJS sets a negative timeout whenever no broker throttles it.
+      NODE_OPTIONS: "--disable-warning=TimeoutNegativeWarning",
+    },
     isMet: succeeds("node", ["--version"]) &&
       ensureInstalled("kafkajs", [KAFKAJS]),
     remedy: `nodejs, npm, and its registry with ${KAFKAJS}`,

@@ -104,7 +104,7 @@ Deno.test("text arrives intact however it is split, also across reconnects", asy
   await fc.assert(
     fc.property(
       fc.array(pieces, { maxLength: 12 }),
-      fc.iterator(fc.integer({ min: 1, max: 4 })),
+      fc.iterator(fc.integer({ min: 1, max: 4 }), { minLength: Infinity }),
       fc.boolean(),
       async (parts, sizes, reconnects) => {
         const text = `a${parts.join("")}`;

@@ -341,7 +341,7 @@ Deno.test("trim deletes old segments and reports the new lowest offset", async (
     assert.match(
       (await run("trim", "--before", "150")).stdout,
       new RegExp(
-        `no records are deleted: default begins at ${lowest}\nnode1 starts at ${lowest}, freed 0 bytes\n$`,
+        `no records are deleted: topic default begins at ${lowest}\nnode1 starts at ${lowest}, freed 0 bytes\n$`,
       ),
     );
     assert.equal((await run("trim")).code, 2);

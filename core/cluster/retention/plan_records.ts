@@ -37,6 +37,8 @@ const QUEUE_RESTARTS =
 /** A log together with its cursors. */
 export interface LogWithCursors {
   readonly log: LogState;
+  /** The name of the log for people, such as "partition 1 of topic orders". */
+  readonly title: string;
   readonly cursors: readonly CursorState[];
   /** The work queues among the cursors. */
   readonly queues?: readonly QueueState[];
@@ -79,7 +81,7 @@ export function checkTrim(
  * or a change of retention.
  */
 export function planTrim(
-  { log, cursors, queues = [], countLetters }: LogWithCursors,
+  { log, title, cursors, queues = [], countLetters }: LogWithCursors,
   { change, startOffset, storedJobs, isDeferred = false }: {
     readonly change: string;
     readonly startOffset: number;
@@ -98,9 +100,9 @@ export function planTrim(
   );
   const records = start - log.startOffset;
   const remarks = records === 0
-    ? [`no records are deleted: ${log.name} begins at ${log.startOffset}`]
+    ? [`no records are deleted: ${title} begins at ${log.startOffset}`]
     : start === nextOffset
-    ? [`no record ${isDeferred ? "will be" : "is"} left in ${log.name}`]
+    ? [`no record ${isDeferred ? "will be" : "is"} left in ${title}`]
     : [];
   const openCounts = new Map(queues.map(({ name, finished }) => [
     name,

@@ -47,6 +47,7 @@ import { readWhenWarm } from "../cold_reads.ts";
 import { createLetterCounter } from "../../../core/cluster/queues/resolved_letters.ts";
 import { describeLog } from "../../../core/cluster/logs/log_descriptions.ts";
 import { escapeInvisible } from "../../../core/names.ts";
+import { describeCursor } from "../../../core/text/vocabulary.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { leaderContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
@@ -64,13 +65,14 @@ export function withCursors(
 
 function withQueues(
   { replica }: Pick<RaftGroup, "replica">,
-  view: LogWithCursors,
+  view: Pick<LogWithCursors, "log" | "cursors">,
 ): LogWithCursors {
   const queues = view.cursors.flatMap((cursor) =>
     replica.queues.get(cursor) ?? []
   );
   return {
     ...view,
+    title: describeLog(replica, view.log.name, escapeInvisible),
     queues,
     countLetters: createLetterCounter(replica, view.log),
   };
@@ -232,9 +234,7 @@ async function planRelease(
   view: LogWithCursors,
 ): Promise<Plan> {
   const { log } = view;
-  const change = `release ${
-    describeLog(raftGroup.replica, log.name, escapeInvisible)
-  }`;
+  const change = `release ${view.title}`;
   if (log.id !== DEFAULT_LOG_ID && isExpired(log, raftGroup.clock.wallMs())) {
     return {
       ...planDeletion(view),
@@ -291,9 +291,8 @@ async function planLogChange(
     readonly findCursors: () => LogWithCursors;
   },
 ): Promise<Plan> {
-  const change = `change the settings of ${
-    describeLog(raftGroup.replica, log.name, escapeInvisible)
-  }`;
+  const title = describeLog(raftGroup.replica, log.name, escapeInvisible);
+  const change = `change the settings of ${title}`;
   const alteredLog = { ...log, ...applyLogChange(log, requestedChange) };
   const nowMs = raftGroup.clock.wallMs();
   if (isExpired(alteredLog, nowMs) && !isExpired(log, nowMs)) {
@@ -314,7 +313,7 @@ async function planLogChange(
   if (!changesLimits) return { ...NO_EFFECT, change, remarks };
   if (isRetentionPaused(raftGroup.replica.logs, log.id)) {
     remarks.push(
-      `the retention of ${log.name} is paused until \`proglog topics release\``,
+      `the retention of ${title} is paused until \`proglog topics release\``,
     );
     return { ...NO_EFFECT, change, remarks };
   }
@@ -338,19 +337,23 @@ function addRemarks(plan: Plan, remarks: readonly string[]): Plan {
 }
 
 /** Returns a remark on the records that a pause has kept from compaction. Counting them would read the whole log. */
-function describeResumedCompaction({ log, cursors }: LogWithCursors): string[] {
+function describeResumedCompaction(
+  { log, title, cursors }: LogWithCursors,
+): string[] {
   if (!isCompacted(log) || log.startOffset === log.nextOffset) return [];
   const behind = cursors.filter(({ offset }) => offset < log.nextOffset);
   const others = behind.length > 1 ? ` and ${behind.length - 1} more` : "";
   const unread = behind.length === 0
     ? ""
-    : `, including any that ${behind[0]!.name}${others} did not read yet`;
+    : `, including any that ${
+      describeCursor(behind[0]!.name)
+    }${others} did not read yet`;
   const copy = parseKafkaCopyLabel(log.labels.get(KAFKA_COPY_LABEL));
   const kinds = behind.length > 0 && copy.keepsUnread
     ? "superseded records and old tombstones"
     : "old tombstones";
   return [
-    `compaction can now delete the ${kinds} of ${log.name}${unread}`,
+    `compaction can now delete the ${kinds} of ${title}${unread}`,
   ];
 }
 

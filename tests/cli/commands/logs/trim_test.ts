@@ -6,6 +6,7 @@ import {
   unconfirmedTrimError,
 } from "../../../../cli/commands/logs/trim.ts";
 import { findHint } from "../../../../cli/terminal/hints.ts";
+import { TestCluster } from "../../support/cluster.ts";
 
 const NOW = new Date(2026, 0, 31, 12, 30).getTime();
 
@@ -42,4 +43,23 @@ Deno.test("unconfirmedTrimError() says whether the trim has taken effect", () =>
     unknown.message,
     /^The trim is not confirmed on a, b: .* they are reachable$/,
   );
+});
+
+Deno.test("the remarks of a trim name its partition, and not the whole topic", async () => {
+  await using cluster = await TestCluster.start();
+  const run = async (line: string) => (await cluster.run(line.split(" "))).out;
+  await run("topics create pay --partitions 2");
+  for (const partition of [0, 1]) {
+    const place = `partition ${partition} of topic pay`;
+    await run(`produce -t pay -p ${partition} a`);
+    const trim = `topics trim pay -p ${partition} --before latest --yes`;
+    assert.match(
+      await run(trim),
+      new RegExp(`no record is left in ${place}\n`),
+    );
+    assert.match(
+      await run(trim),
+      new RegExp(`deleted: ${place} begins at 1\n`),
+    );
+  }
 });

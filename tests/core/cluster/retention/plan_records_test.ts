@@ -54,6 +54,7 @@ const NO_TOPICS = {
 
 const VIEW = {
   log: LOG,
+  title: "topic orders",
   cursors: [
     cursor("busy", 40),
     cursor("ahead", 90),
@@ -80,12 +81,12 @@ const ROWS: readonly [name: string, plan: () => Plan, expected: string][] = [
   [
     "a trim before the start has no effect and adds a note",
     () => startAt(5),
-    "0 records 0 bytes, no records are deleted: orders begins at 10",
+    "0 records 0 bytes, no records are deleted: topic orders begins at 10",
   ],
   [
     "a trim at the end deletes all records",
     () => startAt(110),
-    "100 records 1000 bytes, absent 0>110 -100 +0, ahead 90>110 -20 +0, busy 40>110 -70 +0, no record is left in orders",
+    "100 records 1000 bytes, absent 0>110 -100 +0, ahead 90>110 -20 +0, busy 40>110 -70 +0, no record is left in topic orders",
   ],
   [
     "deleting a log affects all its cursors",

@@ -102,7 +102,7 @@ Deno.test("ClusterCopy and another run", async (t) => {
       const change = { labels: { "proglog.retention-pause": "" } };
       const { plan } = await client.logs.alter("kept", change, "dry_run");
       assert.deepEqual(plan.remarks, [
-        "compaction can now delete the superseded records and old tombstones of kept, including any that kafka/slow did not read yet",
+        "compaction can now delete the superseded records and old tombstones of topic kept, including any that group slow did not read yet",
       ]);
     },
   );

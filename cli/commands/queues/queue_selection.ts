@@ -39,7 +39,7 @@ export function defineJobCommand(
 ) {
   const command = defineCommand(name, help).argument(
     "[queue-topic]",
-    "the topic of the queue, if it has one partition; or use --topic",
+    "the topic of the queue, if it has one partition or --partition selects one; or use --topic",
   );
   return addClientOptions(command)
     .addOption(commandLineOnly(logOption()))
@@ -67,14 +67,15 @@ export interface QueueSelection {
 
 /**
  * Returns the selection of a parsed command, or exits with a usage error. The first
- * argument is the log unless an option names it, and the others are offsets.
+ * argument is the log unless an option names it, and the others are offsets. With
+ * --partition or IDs, it is a topic.
  */
 export function readSelection(
   command: JobCommand,
   ids: readonly string[] = [],
 ): QueueSelection {
-  checkPartitionOption(command);
   const { log, topic, partition, queue } = command.opts();
+  if (log !== undefined) checkPartitionOption(command);
   const words = [...command.args];
   const name = topic ?? log ?? words.shift();
   const takesOffsets = command.registeredArguments.length > 1;
@@ -93,8 +94,10 @@ export function readSelection(
       ? parsed.value
       : command.error(`'${word}' is not a valid offset. ${parsed.message}`);
   });
+  const isTopic = topic !== undefined || partition !== undefined ||
+    ids.length > 0;
   return {
-    kind: topic === undefined && ids.length === 0 ? "log" : "topic",
+    kind: isTopic ? "topic" : "log",
     name,
     partition,
     queue,

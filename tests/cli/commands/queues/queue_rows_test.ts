@@ -53,3 +53,22 @@ Deno.test("queues does not present the time of a retry as the time of an add", a
     /^0 +ready .* retried /m,
   );
 });
+
+Deno.test("--partition applies to a topic that an argument names", async () => {
+  await using cluster = await TestCluster.start();
+  await run(
+    cluster,
+    "topics create mail --partitions 2",
+    "queues set mail",
+    "produce -t mail -p 0 zero",
+    "produce -t mail -p 1 one",
+    "queues discard mail 0 -p 1 --yes",
+  );
+  assert.match(
+    await run(cluster, "queues show mail 0 -p 1"),
+    /^state +dead[^]*one/m,
+  );
+  assert.match(await run(cluster, "queues show mail 0 -p 0"), /^state +ready/m);
+  const { err } = await cluster.run("queues jobs --log mail -p 1".split(" "));
+  assert.match(err, /--partition requires --topic/);
+});

@@ -319,7 +319,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   restore_disturbed: "",
   restore_topic: "If `proglog backup restore` was interrupted, run it again",
   restored_log:
-    "Restore it under another name, with --topic NAME=NEW-NAME. If an application has created the topic again, stop that application, move its topic aside with `proglog topics rename` or delete it, and repeat this command",
+    "Restore it under another name, with --topic NAME=NEW-NAME. If an application has created the topic again, stop that application, move its topic aside with `proglog topics rename`, and repeat this command. The moved topic keeps the newer records and jobs, so read or run those there",
   restore:
     "Start a new cluster with empty data directories, and point --addr at one of its nodes",
   rotation:

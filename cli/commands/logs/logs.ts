@@ -332,7 +332,7 @@ async function reportDeadLetters(
       );
     } else if (await findName(logs, wanted) === wanted) {
       printNotice(
-        `its dead jobs are in ${wanted}, with any that a deleted topic ${log} had left`,
+        `its dead jobs are in ${wanted}, with any that a deleted topic ${log} had left. If you restore that topic, it lists its dead jobs too, so retry each in only one place`,
       );
     }
   } catch (error) {

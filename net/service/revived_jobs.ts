@@ -45,12 +45,16 @@ export async function describeRevivedJobs(
     ];
   }
   const { canceledCount, correctedCount } = revived;
+  // The jobs that a reset has skipped have no entries, so they are not counted.
+  const skipped = reset.toOffset < reset.queue.store.startOffset
+    ? ", and any that an earlier reset has canceled"
+    : "";
   const noun = (count: number): string => count === 1 ? "job" : "jobs";
   return [
     canceledCount > 0 &&
     `this runs ${canceledCount} canceled or replaced ${
       noun(canceledCount)
-    } of ${log} again`,
+    } of ${log} again${skipped}`,
     correctedCount > 0 &&
     `this runs ${correctedCount} corrected ${
       noun(correctedCount)

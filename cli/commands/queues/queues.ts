@@ -173,7 +173,7 @@ function jobsCommand(): AnyCommand {
         states: [state as JobFilter["state"]],
         limit,
         emptyMessage: state === "done"
-          ? "no recent results"
+          ? "no recent results; this listing omits the done jobs that have stored none"
           : `no ${state ?? "open"} jobs`,
       })
     );

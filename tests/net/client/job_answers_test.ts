@@ -140,6 +140,11 @@ Deno.test("a reset knows of corrected data and of dead jobs that were replaced",
   assert.equal(before.data, undefined);
   const second = await reset("earliest", "dry_run");
   assert.match(second.remarks.join(), /runs 1 corrected job of/);
+  assert.match(
+    second.remarks.join(),
+    /again, and any that an earlier reset has canceled/,
+  );
+  assert.doesNotMatch(remarks.join(), /earlier reset/);
   await reset("earliest");
   const third = await reset("earliest", "dry_run");
   assert.doesNotMatch(third.remarks.join(), /corrected/);

@@ -31,7 +31,9 @@ Deno.test("cursors.reset() counts the canceled and replaced jobs that run again"
     // A job stays canceled through a reset that skips it, but not through one that runs it.
     assert.deepEqual(await reset({ start: "latest" }, "do"), []);
     await queue.get("a");
-    assert.deepEqual(await reset({ start: "earliest" }, "do"), both);
+    assert.deepEqual(await reset({ start: "earliest" }, "do"), [
+      `${both[0]}, and any that an earlier reset has canceled`,
+    ]);
     assert.equal((await queue.get("a")).state, "ready");
     await queue.cancel("done");
     assert.match((await reset({ start: "earliest" }))[0], /runs 1 canceled/);

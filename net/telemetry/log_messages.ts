@@ -28,6 +28,8 @@ export const LOG_MESSAGES = {
   packingFailed: "cannot pack old records",
   packDamaged: "found a missing or damaged pack",
   packRepaired: "repaired a pack",
+  entriesDamaged: "found damaged entries",
+  entriesRepaired: "repaired damaged entries",
   backupFailed: "cannot back up to the archive",
   ownerCheckFailed: "cannot check who owns the archive",
   archiveDenied: "stopped using the archive; run `proglog doctor`",

@@ -7,6 +7,7 @@ const INCIDENTS: ReadonlyMap<string, string> = new Map([
   [LOG_MESSAGES.clockJumped, "had a clock that jumped ahead"],
   [LOG_MESSAGES.packingFailed, "could not pack old records"],
   [LOG_MESSAGES.packDamaged, "found a missing or damaged pack"],
+  [LOG_MESSAGES.entriesDamaged, "found damaged records on its disk"],
   [LOG_MESSAGES.backupFailed, "could not back up to the archive"],
   [LOG_MESSAGES.ownerCheckFailed, "could not check who owns the archive"],
   [LOG_MESSAGES.archiveDenied, "stopped using the archive"],
@@ -38,9 +39,12 @@ function findRepair(
   events: readonly TimelineEvent[],
   damage: TimelineEvent,
 ): TimelineEvent | undefined {
+  const [repaired, field] = damage.message === LOG_MESSAGES.entriesDamaged
+    ? [LOG_MESSAGES.entriesRepaired, "damage"]
+    : [LOG_MESSAGES.packRepaired, "pack"];
   return events.find(({ message, node, fields, timeMs }) =>
-    message === LOG_MESSAGES.packRepaired && node === damage.node &&
-    fields["pack"] === damage.fields["pack"] && timeMs >= damage.timeMs
+    message === repaired && node === damage.node &&
+    fields[field] === damage.fields[field] && timeMs >= damage.timeMs
   );
 }
 

@@ -17,3 +17,21 @@ Deno.test("explainStorage() words an error as a clause that follows 'because'", 
   );
   assert.equal(explain("EIO"), "of an error: EIO");
 });
+
+Deno.test("explainStorage() reports damaged entries, and the repair of the same range only", () => {
+  const event = (message: string, damage: string) => ({
+    timeMs: 0,
+    node: "a",
+    message,
+    fields: { damage, error: "Cannot read position 7" },
+  });
+  const explanations = explainStorage([
+    event("found damaged entries", "entries 1 to 2"),
+    event("found damaged entries", "entries 5 to 6"),
+    event("repaired damaged entries", "entries 5 to 6"),
+  ]);
+  assert.deepEqual(explanations.map(({ cause }) => cause), [
+    "it could not read position 7",
+    "it could not read position 7; it was repaired from another node",
+  ]);
+});

@@ -4,7 +4,6 @@
  * An interrupted restore resumes by the same mechanism as `proglog copy`.
  */
 import {
-  type BackupBatch,
   batchEndOffset,
   batchRecordCount,
 } from "../../../core/cluster/backup/backup_codec.ts";
@@ -34,13 +33,8 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
-import { skipRecords } from "../../../core/log/record/record_walk.ts";
 import { parsePartition } from "../../../core/text/vocabulary.ts";
-import type {
-  ConsumeBatch,
-  LogInfo,
-  ProglogClient,
-} from "../../../net/client/mod.ts";
+import type { LogInfo, ProglogClient } from "../../../net/client/mod.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { findLog } from "../copy/copy_side.ts";
 import {
@@ -49,7 +43,7 @@ import {
   positionLabel,
   readPositions,
 } from "../copy/copy_target.ts";
-import { allowsGaps, findRecord, isCopyOf } from "../copy/same_offsets.ts";
+import { allowsGaps } from "../copy/same_offsets.ts";
 import { DeltaExpander } from "../copy/stream_deltas.ts";
 import { CLOSED_LABEL, streamLabels } from "../copy/stream_metadata.ts";
 import type { BackupDisk } from "./backup_file.ts";
@@ -66,12 +60,16 @@ import {
   type BackupLog,
   readBackupRecords,
 } from "./read_backup.ts";
+import {
+  appendBatch,
+  mergeBatches,
+  splitByAppendTime,
+} from "./restore_records.ts";
 import { restoreReaders } from "./restore_readers.ts";
 import { restoreQueueLimits, restoreQueues } from "./restore_queues.ts";
 import type { LedgerSummary } from "./read_ledger.ts";
 import { restoreJobEntries, restoreSchedules } from "./restore_ledger.ts";
 import {
-  checkNotShifted,
   checkPosition,
   checkResumable,
   foreignRecordError,
@@ -355,7 +353,9 @@ async function fillLogs(
   }
   // The records may be as large as the configuration of their topic allows.
   for (const selection of selections) await restoreTopic(options, selection);
-  const batches = selectCommitted(readBackupRecords(disk, path), contents);
+  const batches = mergeBatches(
+    selectCommitted(readBackupRecords(disk, path), contents),
+  );
   const endOffsets = new Map<LogId, number>();
   const expanders = createExpanders(options);
   for await (const batch of batches) {
@@ -527,44 +527,6 @@ function labelOrigin(
   };
 }
 
-/** Appends the records of a batch that the target lacks. `parts` holds them all. */
-async function appendBatch(
-  target: CopyTarget,
-  batch: BackupBatch,
-  parts: readonly ConsumeBatch[],
-): Promise<void> {
-  // An interrupted append that keeps offsets may leave a part of the batch.
-  for (;;) {
-    await checkLastRecord(target, batch);
-    checkNotShifted(target);
-    if (batchEndOffset(batch) <= target.nextSourceOffset) return;
-    await target.append(parts);
-    if (!target.keepsOffsets) return checkNotShifted(target);
-  }
-}
-
-/**
- * If a target keeps offsets and ends within a batch, verifies that its last
- * record is from that batch. A record of another writer would hide the backup's
- * record at the same offset.
- */
-async function checkLastRecord(
-  target: CopyTarget,
-  batch: BackupBatch,
-): Promise<void> {
-  const offset = target.endOffset - 1;
-  const isInBatch = offset >= batch.baseOffset &&
-    offset < batchEndOffset(batch);
-  if (!target.keepsOffsets || !isInBatch) return;
-  const copy = await target.readLastRecord();
-  if (copy === undefined) return;
-  const original = splitByAppendTime(batch)
-    .map((part) => findRecord(part, offset))
-    .find((record) => record !== undefined);
-  if (original !== undefined && isCopyOf(copy, original)) return;
-  throw foreignRecordError(offset);
-}
-
 /**
  * Opens the target log, creating it if necessary. A new log gets a label that
  * stores the progress of the restore. A later run uses this label to recognize
@@ -695,20 +657,4 @@ export function findAdoptedTopic(
  */
 function toSourceId({ head }: BackupContents, { id }: BackupLog): string {
   return `${head.backupId}.${id}`;
-}
-
-/** Splits a batch into batches of consecutive records that share an append time. */
-function splitByAppendTime(batch: BackupBatch): ConsumeBatch[] {
-  const nextOffset = batchEndOffset(batch);
-  let { baseOffset } = batch;
-  let position = 0;
-  return batch.appends.map(({ count, timeMs: appendTimeMs, skipCount }) => {
-    baseOffset += skipCount ?? 0;
-    const end = skipRecords(batch.records, position, count);
-    const records = batch.records.subarray(position, end);
-    const subBatch = { baseOffset, count, appendTimeMs, nextOffset, records };
-    position = end;
-    baseOffset += count;
-    return subBatch;
-  });
 }

@@ -18,13 +18,12 @@ import type {
   CursorPosition,
   LogInfo,
 } from "../../../net/client/mod.ts";
-import { splitBatch } from "../records/split_batch.ts";
 import {
   type CopyClient,
   type CopySide,
   describeSameLog,
 } from "./copy_side.ts";
-import { type CopyTarget, isWithheldError } from "./copy_target.ts";
+import { type CopyTarget, halve, isWithheldError } from "./copy_target.ts";
 import { openTarget, type TargetOrigin } from "./open_target.ts";
 import { allowsGaps, isCopyOf, readRecord } from "./same_offsets.ts";
 import { type OutageOptions, retryOutages } from "./outages.ts";
@@ -458,17 +457,6 @@ async function* groupBatches(
     }
     yield group;
   }
-}
-
-/** Splits a group of at least two records into two groups. */
-function halve(group: readonly ConsumeBatch[]): ConsumeBatch[][] {
-  const first = group[0]!;
-  const batches = group.length > 1 ? group : Array.from(
-    splitBatch(first, Math.ceil(first.count / 2)),
-    (batch) => ({ ...batch, nextOffset: first.nextOffset }),
-  );
-  const middle = Math.ceil(batches.length / 2);
-  return [batches.slice(0, middle), batches.slice(middle)];
 }
 
 function countRecords(group: readonly ConsumeBatch[]): number {

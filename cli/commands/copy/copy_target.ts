@@ -33,6 +33,7 @@ import {
   encodeCopiedRecords,
   findCheckpoint,
 } from "./copied_records.ts";
+import { splitBatch } from "../records/split_batch.ts";
 import { type DescribedSide, describeSameLog } from "./copy_side.ts";
 import { listOffsets, readRecord, takeAppend } from "./same_offsets.ts";
 import { CLOSED_LABEL } from "./stream_metadata.ts";
@@ -378,6 +379,17 @@ export class CopyTarget {
     }
     return { scannedOffset, nextSourceOffset };
   }
+}
+
+/** Splits a group of at least two records into two groups. */
+export function halve(group: readonly ConsumeBatch[]): ConsumeBatch[][] {
+  const first = group[0]!;
+  const batches = group.length > 1 ? group : Array.from(
+    splitBatch(first, Math.ceil(first.count / 2)),
+    (batch) => ({ ...batch, nextOffset: first.nextOffset }),
+  );
+  const middle = Math.ceil(batches.length / 2);
+  return [batches.slice(0, middle), batches.slice(middle)];
 }
 
 /** Reports whether an append has failed because of an open transaction in its log. */

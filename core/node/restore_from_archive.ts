@@ -31,11 +31,8 @@ import {
   forecastRetention,
   type RetentionRisk,
 } from "../cluster/retention/retention_forecast.ts";
-import {
-  createPauseCommand,
-  getClusterPause,
-  UNCHECKED,
-} from "../cluster/logs/retention_pause.ts";
+import { createPauseCommand } from "../cluster/logs/pause_command.ts";
+import { getClusterPause, UNCHECKED } from "../cluster/logs/retention_pause.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { encodeStorageCommand } from "../cluster/storage/storage_state.ts";
 import {

@@ -15,12 +15,9 @@ import { DEFAULT_LOG_ID, type LogId } from "../../ids.ts";
 import { collectInSteps, type Steps } from "../../timing/steps.ts";
 import { MINUTE_MS } from "../../timing/time.ts";
 import { KAFKA_COPY_LABEL, parseKafkaCopyLabel } from "./kafka_copy_label.ts";
-import { encodeLogCommand } from "./log_commands.ts";
 import { checkLabelChange, type LabelTable } from "./log_settings.ts";
 import type { Logs } from "./logs.ts";
-import type { Command } from "../replicated_state.ts";
 import { LOG_SETTINGS } from "./setting_table.ts";
-import { LOGS } from "../section_tags.ts";
 
 /** The label that pauses the retention of its log. */
 export const PAUSE_LABEL: string = LOG_SETTINGS.retentionPause.label;
@@ -119,19 +116,4 @@ export function* listRestoringLogs(
 ): Steps<string[]> {
   const restoring = yield* logs.findBySettings(isBeingRestored);
   return restoring.map(({ name }) => name);
-}
-
-/** Returns the command that sets the pause of one log or of all. An empty value removes it. */
-export function createPauseCommand(
-  target: LogId | "all",
-  value: typeof UNCHECKED | typeof CONFIRMED | "",
-): Command {
-  const [id, label] = target === "all"
-    ? [DEFAULT_LOG_ID, PAUSE_ALL_LABEL]
-    : [target, PAUSE_LABEL];
-  const change = { labels: new Map([[label, value]]) };
-  return {
-    section: LOGS,
-    bytes: encodeLogCommand({ kind: "alter", id, change }),
-  };
 }

@@ -9,9 +9,9 @@ import {
   computeStartOffset,
   effectiveLimits,
 } from "../../cluster/retention/retention.ts";
+import { createPauseCommand } from "../../cluster/logs/pause_command.ts";
 import {
   CONFIRMED,
-  createPauseCommand,
   getClusterPause,
   hasPositionLabel,
   PAUSE_LABEL,

@@ -1,10 +1,8 @@
 /** Tests the pause of retention after a restore from an archive. */
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import {
-  createPauseCommand,
-  listPausedLogs,
-} from "../../../core/cluster/logs/retention_pause.ts";
+import { createPauseCommand } from "../../../core/cluster/logs/pause_command.ts";
+import { listPausedLogs } from "../../../core/cluster/logs/retention_pause.ts";
 import { readFence } from "../../../core/cluster/transactions/fence_label.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";

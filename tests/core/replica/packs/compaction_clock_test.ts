@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
 import { COMPACTION_LABELS } from "../../../../core/cluster/logs/compaction_settings.ts";
+import { createPauseCommand } from "../../../../core/cluster/logs/pause_command.ts";
 import {
   CONFIRMED,
-  createPauseCommand,
   PAUSE_LABEL,
 } from "../../../../core/cluster/logs/retention_pause.ts";
 import { CURSORS } from "../../../../core/cluster/section_tags.ts";

@@ -1,8 +1,8 @@
 /** Tests searches by time, retention and packing while a wall clock is behind. */
 import assert from "node:assert/strict";
+import { createPauseCommand } from "../../../../core/cluster/logs/pause_command.ts";
 import {
   CONFIRMED,
-  createPauseCommand,
   UNCHECKED,
 } from "../../../../core/cluster/logs/retention_pause.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";

@@ -1,6 +1,6 @@
 /** Tests the sweeper on three replicas in virtual time. */
 import assert from "node:assert/strict";
-import { createPauseCommand } from "../../../../core/cluster/logs/retention_pause.ts";
+import { createPauseCommand } from "../../../../core/cluster/logs/pause_command.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { HOUR_MS } from "../../../../core/timing/time.ts";
 import { resolveIdEntry } from "../../../../net/service/queues/outcomes/job_entries.ts";

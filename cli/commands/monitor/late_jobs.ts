@@ -23,6 +23,8 @@ import { searchJobs, type SearchScope } from "./job_search.ts";
 
 /** Maximum number of jobs that are examined for each queue and state. */
 const JOBS_MAX = 1_000;
+/** Maximum number of jobs that a remedy names. The next run of `doctor` names further ones. */
+const NAMED_JOBS_MAX = 20;
 
 /** The jobs of one queue to examine. */
 interface Search {
@@ -60,8 +62,8 @@ async function findLateJob(
   { queue, state }: Search,
   nowMs: number,
 ): Promise<Diagnosis | undefined> {
-  let first: Diagnosis | undefined;
-  let otherCount = 0;
+  let firstProblem: string | undefined;
+  const offsets: number[] = [];
   let count = 0;
   let labels: LogInfo["labels"] | undefined;
   try {
@@ -71,25 +73,16 @@ async function findLateJob(
         labels ??= await readLabels(client, queue.log);
       }
       const problem = findProblem(job, { queue, labels, nowMs });
-      const diagnosis = problem === undefined
-        ? undefined
-        : toDiagnosis(job, queue, problem);
-      if (diagnosis !== undefined && first !== undefined) otherCount++;
-      first ??= diagnosis;
+      if (problem !== undefined) offsets.push(job.offset);
+      firstProblem ??= problem;
       if (++count === JOBS_MAX) break;
     }
   } catch (error) {
     // The time is up, or the queue was deleted or is denied to the user.
     if (!isProglogError(error)) throw error;
   }
-  if (first === undefined || otherCount === 0) return first;
-  const others = otherCount === 1
-    ? "1 more job is"
-    : `${otherCount} more jobs are`;
-  return {
-    ...first,
-    observation: `${first.observation}. At least ${others} affected`,
-  };
+  if (firstProblem === undefined) return undefined;
+  return toDiagnosis({ queue, state }, offsets, firstProblem);
 }
 
 /** Reports whether the timestamp of a job's record is more than a minute after `nowMs`. */
@@ -135,19 +128,28 @@ function findProblem(
   return undefined;
 }
 
-/** Returns the notice about a suspect job. */
+/** Returns the notice about the suspect jobs of a search. `problem` is that of the first. */
 function toDiagnosis(
-  { offset }: JobInfo,
-  queue: NamedQueue,
+  { queue, state }: Search,
+  offsets: readonly number[],
   problem: string,
 ): Diagnosis {
-  const retry = formatQueueCommand("retry", queue, [`${offset}`]);
+  const named = offsets.slice(0, NAMED_JOBS_MAX).map(String);
+  const retry = formatQueueCommand("retry", queue, named);
+  const otherCount = offsets.length - 1;
+  const noun = otherCount === 1 ? "job is" : "jobs are";
+  const others = otherCount === 0
+    ? ""
+    : `. At least ${otherCount} more ${state} ${noun} affected`;
   return {
-    observation: `${describeNamedQueue(queue)}: job ${offset} ${problem}`,
-    remedy:
-      `If that is too late, run it now with \`${retry}\`, and look for others with \`${
-        formatQueueCommand("jobs", queue)
-      }\``,
+    observation: `${describeNamedQueue(queue)}: job ${
+      offsets[0]
+    } ${problem}${others}`,
+    remedy: `If that is too late, run ${
+      otherCount === 0 ? "it" : "them"
+    } now with \`${retry}\`, and look for others with \`${
+      formatQueueCommand("jobs", queue)
+    }\``,
     isNotice: true,
   };
 }

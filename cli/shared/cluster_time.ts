@@ -14,6 +14,7 @@ import { type NodeSnapshot, takeClusterSnapshot } from "./cluster_snapshot.ts";
 import { withClient } from "./connection.ts";
 import { listMissingGrants, toViewPermission } from "./filtered_listing.ts";
 import {
+  describeCorrectedClock,
   describeLocalSkew,
   describeWrongAges,
   findSharedJump,
@@ -38,18 +39,26 @@ export async function readClusterTimeMs(
   return Date.now() + skewMs;
 }
 
-/**
- * Like `readClusterTimeMs`, for a listing with the ages of the last records. Those ages do
- * not reveal a wrong clock, so it also warns if the leader has one.
- */
+/** Like `readClusterTimeMs`, but with the warnings of `readListingSkewMs`. */
 export async function readListingTimeMs(
+  options: ClientOptions,
+): Promise<number> {
+  const skewMs = await readListingSkewMs(options);
+  return Date.now() + skewMs;
+}
+
+/**
+ * Like `readClusterSkewMs`, for a listing with the ages of records. Those ages do not reveal
+ * a wrong clock, so it also prints the warning of `describeLeaderClock`.
+ */
+export async function readListingSkewMs(
   options: ClientOptions,
 ): Promise<number> {
   const nodes = await readClocks(options, PEER_TIMEOUT_MS);
   const skewMs = warnOfSkew(getSkewMs(nodes));
   const warning = describeLeaderClock(nodes);
   if (warning !== undefined) printNotice(warning);
-  return Date.now() + skewMs;
+  return skewMs;
 }
 
 /** Like `measureClusterSkewMs`, but prints a warning if the clocks differ. */
@@ -226,7 +235,7 @@ async function tryListNodes(
   return (await tryQueryStatus(options, takeClusterSnapshot))?.nodes ?? [];
 }
 
-/** Returns the warning about ages if the leader's clock is wrong. */
+/** Returns the warning about ages if the leader's clock is wrong, or was recently behind. */
 export function describeLeaderClock(
   nodes: readonly ClockNode[],
 ): string | undefined {
@@ -234,7 +243,9 @@ export function describeLeaderClock(
     if (role !== "leader") continue;
     return `warning: ${describeWrongAges({ leader: name, problem })}`;
   }
-  return undefined;
+  const leader = nodes.find(({ role }) => role === "leader");
+  const effect = describeCorrectedClock(leader?.status);
+  return effect && `warning: ${effect}`;
 }
 
 /** Runs a query for the status. It resolves to undefined if that is not permitted, or fails. */

@@ -141,6 +141,20 @@ export function describeWrongAges(
   return `the ages may be wrong, because ${leader} leads and ${problem}`;
 }
 
+/** Describes the effect of a clock that was behind, given the leader's status, if there was one. */
+export function describeCorrectedClock(
+  leader: {
+    readonly storage?:
+      | { readonly correctedClockMs?: bigint | string }
+      | undefined;
+  } | undefined,
+): string | undefined {
+  const correctedMs = Number(leader?.storage?.correctedClockMs ?? 0);
+  if (correctedMs <= MINUTE_MS) return undefined;
+  const error = formatDuration(correctedMs);
+  return `ages may be up to ${error} too high, because a leader's clock was ${error} behind within the last day`;
+}
+
 /** Formats the difference between two clocks, such as "5 min ahead of". */
 export function formatSkew(aheadMs: number): string {
   const direction = aheadMs > 0 ? "ahead of" : "behind";

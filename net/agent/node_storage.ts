@@ -176,7 +176,7 @@ export function getStorageStatus(replica: Replica): Fields<api.StorageStatus> {
     oldestErasure: _,
     ...status
   } = replica.packStatus;
-  const { archiveStatus, expiryClock: { pendingJump } } = replica;
+  const { archiveStatus, expiryClock: { pendingJump, correctedMs } } = replica;
   return {
     ...status,
     prefix: archive && archiveStatus.prefix,
@@ -195,6 +195,7 @@ export function getStorageStatus(replica: Replica): Fields<api.StorageStatus> {
     erasureIndex: erasure.index,
     clockJumpMs: pendingJump?.sizeMs ?? 0,
     clockJumpRemainingMs: pendingJump?.remainingMs ?? 0,
+    correctedClockMs: Math.round(correctedMs),
     erasureDeadlineMs: Math.ceil(status.erasureDeadlineMs ?? 0),
     writtenBytes: counters.writtenBytes + counters.copiedBytes,
     backup: describeBackup(archiveStatus),

@@ -6,7 +6,11 @@ import type {
   ClusterSnapshot,
   NodeSnapshot,
 } from "../../shared/cluster_snapshot.ts";
-import { findWrongClocks, formatSkew } from "../../shared/wrong_clocks.ts";
+import {
+  describeCorrectedClock,
+  findWrongClocks,
+  formatSkew,
+} from "../../shared/wrong_clocks.ts";
 import type { Diagnosis } from "./diagnoses.ts";
 import type { TimelineEvent } from "./timeline.ts";
 
@@ -35,6 +39,14 @@ export function listClockNotices({ nodes }: ClusterSnapshot): string[] {
   if (findWrongClocks(nodes, Date.now()).has(leader)) return [];
   const jump = formatDuration(Number(storage.clockJumpMs));
   const remaining = formatDuration(Number(storage.clockJumpRemainingMs));
+  const correction = describeCorrectedClock(leader.status);
+  const otherJumpMs = Number(storage.clockJumpMs) -
+    Number(storage.correctedClockMs);
+  if (correction !== undefined && otherJumpMs <= MINUTE_MS) {
+    return [
+      `${correction}. Retention may keep records that much longer for ${remaining}`,
+    ];
+  }
   return [
     `${leader.name}: its clock is ${jump} ahead of the trusted time, after an outage, an idle period, or a wrong clock on this or an earlier leader. Retention accepts that time in ${remaining}, so correct the clock if it is wrong`,
   ];

@@ -71,8 +71,8 @@ import { isOneOfSeveral, listLogsIfPossible } from "../../shared/partitions.ts";
 import { describePartition } from "../../../core/text/vocabulary.ts";
 import {
   checkAges,
-  readClusterSkewMs,
-  readClusterTimeMs,
+  readListingSkewMs,
+  readListingTimeMs,
   warnOfWrongStates,
 } from "../../shared/cluster_time.ts";
 import { boundQueueAge } from "../../shared/skewed_ages.ts";
@@ -242,7 +242,7 @@ function showCommand(): AnyCommand {
           printJson({ log: info.log, queue, ...jobToJson(job) });
         } else {
           const logs = await describeJobLogs(client, info, [job]);
-          const nowMs = await readClusterTimeMs(options);
+          const nowMs = await readListingTimeMs(options);
           await warnOfWrongStates(options, [job], nowMs);
           const shown = isTerminal("stdout") ? trimResult(job) : job;
           formatJobDetails(shown, info, nowMs, logs).forEach(printEscaped);
@@ -360,7 +360,7 @@ interface JobQuery {
 async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
   const selection = readSelection(command);
   const options = readClientOptions(command);
-  const skewMs = options.json ? 0 : await readClusterSkewMs(options);
+  const skewMs = options.json ? 0 : await readListingSkewMs(options);
   await withClient(options, async (client) => {
     const listed: (readonly JobInfo[])[] = [];
     const queues = await selectQueues(client, selection);

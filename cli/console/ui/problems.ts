@@ -8,6 +8,7 @@ import { listCredentialNotices } from "../../shared/credential_expiry.ts";
 import { listKafkaNotices } from "../../shared/kafka_notices.ts";
 import { STUCK_QUEUE_REMEDY } from "../../shared/stuck_queues.ts";
 import {
+  describeCorrectedClock,
   describeLocalSkew,
   describeWrongAges,
   findWrongClocks,
@@ -70,7 +71,9 @@ export function isLeaderClockWrong(cluster: Cluster): boolean {
 export function renderClockNotices(cluster: Cluster): ComponentChild {
   const skewMs = getSkewMs();
   const localSkew = skewMs === 0 ? undefined : describeLocalSkew(skewMs);
-  return [describeLeaderClock(cluster), localSkew]
+  const ageWarning = describeLeaderClock(cluster) ??
+    describeCorrectedClock(cluster.leader);
+  return [ageWarning, localSkew]
     .filter((text) => text !== undefined)
     .map((text) => html`<p class="notice warn">${capitalize(text)}.</p>`);
 }

@@ -165,6 +165,12 @@ export class ExpiryClock implements CompactionTimes {
     };
   }
 
+  /** The part of the pending backward jumps that forward jumps have corrected. */
+  get correctedMs(): number {
+    const { forward, backward } = this.#read().state;
+    return Math.min(sumJumps(forward), sumJumps(backward));
+  }
+
   /** Advances the state to the present. */
   #read(): Reading {
     this.#adoptReplicatedState();

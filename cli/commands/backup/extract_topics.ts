@@ -184,7 +184,7 @@ async function findInterrupted(
     const match = readPositions(existing)
       .map(({ source }) => SOURCE_ID.exec(source))
       .find((match) => match?.[1] === clusterId);
-    if (!match) throw nameTakenError({ from, to: name });
+    if (!match) throw nameTakenError({ from, to: name }, existing);
     interrupted.push({ name, index: Number(match[2]) });
   }
   return interrupted;

@@ -192,7 +192,7 @@ export async function checkTargetNames(
     const label = positionLabel(toSourceId(contents, log));
     if (existing === undefined) missing.push(selection);
     else if (!(label in existing.labels) && !filled.has(name)) {
-      throw nameTakenError({ from: log.name, to: name });
+      throw nameTakenError({ from: log.name, to: name }, existing);
     }
     const { partitionCount = 1 } = existing ?? {};
     const topic = findAdoptedTopic(contents.sections, log);
@@ -555,7 +555,7 @@ async function openRestoreTarget(
     candidate.source === source
   );
   if (position === undefined) {
-    throw nameTakenError({ from: log.name, to: name });
+    throw nameTakenError({ from: log.name, to: name }, info);
   }
   checkPosition(info, position, log.name);
   await reserveOffsets(client, info, getStartOffset(log));
@@ -622,10 +622,16 @@ export function createLabels(
 }
 
 /** Returns the error for a new name that another topic has. */
-export function nameTakenError({ from, to }: LogNameMapping): ProglogError {
+export function nameTakenError(
+  { from, to }: LogNameMapping,
+  existing: Pick<LogInfo, "labels">,
+): ProglogError {
+  const origin = ORIGIN_LABEL in existing.labels
+    ? ", and an earlier restore has completed it"
+    : "";
   return new ProglogError(
     "already_exists",
-    `Cannot restore topic "${from}" as "${to}": a topic with this name already exists`,
+    `Cannot restore topic "${from}" as "${to}": a topic with this name already exists${origin}`,
     { details: { kind: "restored_log", log: to } },
   );
 }

@@ -59,6 +59,15 @@ Deno.test("restore URL --topic does not need an append for each original one", a
     [await read(cluster, "copy"), await read(cluster, "copy/1")],
     expected,
   );
+  const again = await cluster.run(
+    `backup restore file://${cluster.directory}/archive --topic pay=copy`.split(
+      " ",
+    ),
+  );
+  assert.match(
+    again.err,
+    /already exists, and an earlier restore has completed it/,
+  );
   const entryCount = await readIndex() - before;
   assert.ok(entryCount < 40, `${entryCount} entries`);
 });

@@ -34,7 +34,7 @@ const ARCHIVE_REPAIR_HINT =
   "If the cluster of this archive still runs, run `proglog backup verify --deep`, after which its leader repairs what it can, and repeat this command";
 
 const CHANGED_JOBS_HINT =
-  "Some jobs may have been changed: check with `proglog queues jobs`, and repeat the command for the rest";
+  "Check which jobs have changed with `proglog queues jobs`, and repeat the command for the rest";
 
 /**
  * Returns the hint for an error: an imperative sentence without a final period.
@@ -285,7 +285,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   memory_budget:
     "An operator can see the tables and pools with `proglog cluster usage`",
   missing_key:
-    `Give every record a key, with --key or --key-separator. In JSON input, add the field "key", or leave out the records without one by piping it through \`${KEY_FILTER}\``,
+    `Give every record a key, with --key or --key-separator. In JSON input, which needs --json-input, add the field "key", or leave out the records without one by piping it through \`${KEY_FILTER}\``,
   not_compacted:
     "Enable compaction with `proglog topics set NAME --compact`, or scan the topic with `proglog consume --key KEY`",
   no_archive:
@@ -319,7 +319,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   restore_disturbed: "",
   restore_topic: "If `proglog backup restore` was interrupted, run it again",
   restored_log:
-    "Restore it under another name, with --topic NAME=NEW-NAME. If an application has created the topic again, stop that application, move its topic aside with `proglog topics rename`, and repeat this command. The moved topic keeps the newer records and jobs, so read or run those there",
+    "Restore it under another name, with --topic NAME=NEW-NAME. If an application has created the topic again, stop that application, move its topic aside with `proglog topics rename` if it has one partition, and repeat this command. The moved topic keeps the newer records and jobs, so read or run those there",
   restore:
     "Start a new cluster with empty data directories, and point --addr at one of its nodes",
   rotation:

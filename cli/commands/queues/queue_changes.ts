@@ -417,7 +417,9 @@ function describeDiscard(
     running > 0 &&
     `${formatCount(running, "running job")}: aborted and ${outcome}`,
     dead > 0 &&
-    `${formatCount(dead, "dead job")}: resolved, so that no retry returns it`,
+    `${formatCount(dead, "dead job")}: resolved, so that no retry returns ${
+      dead === 1 ? "it" : "them"
+    }`,
     !drop && waiting + running > 0 &&
     "dead jobs are reported until you retry them, or discard them again to resolve them",
   ].filter((effect) => effect !== false);

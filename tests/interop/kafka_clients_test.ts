@@ -1,4 +1,5 @@
 /** Tests the Kafka listener of real agents with client libraries, over TLS. */
+import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Workspace } from "../e2e/support/process.ts";
 import { testWith } from "../support/requirements.ts";
@@ -21,6 +22,21 @@ testWith(
       await runChecks(context, PYTHON, {
         args: [script, cluster.toScriptArgument()],
       });
+    }),
+);
+
+testWith(
+  confluentKafka(),
+  "confluent-kafka reads a partition that it was assigned during a change of leader",
+  () =>
+    Workspace.use(async (workspace) => {
+      const cluster = await KafkaCluster.start(workspace, 3);
+      const script = join(INTEROP_DIRECTORY, "kafka/former_coordinator.py");
+      const { stdout, stderr } = await new Deno.Command(PYTHON, {
+        args: [script, cluster.toScriptArgument()],
+      }).output();
+      const decoder = new TextDecoder();
+      assert.equal(decoder.decode(stdout), "unread\n", decoder.decode(stderr));
     }),
 );
 

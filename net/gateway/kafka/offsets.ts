@@ -38,6 +38,7 @@ import {
   route,
 } from "./route.ts";
 import { TopicIds } from "./topic_ids.ts";
+import { needsUnstableOffsets } from "./workarounds/librdkafka.ts";
 
 /** The first version of OffsetFetch with an error code for the whole group. */
 const GROUP_ERROR_VERSION = 2;
@@ -270,12 +271,11 @@ function* toFetchedGroup(
   }
   if (result instanceof ProglogError) {
     const errorCode = reportGroupError(call, result);
-    // Older versions can report the error only for each partition.
-    const failed = call.apiVersion < GROUP_ERROR_VERSION ? partitions : [];
-    return {
-      errorCode,
-      topics: yield* toFetchedTopics(failed, ids, () => errorCode),
-    };
+    const partitionCode = findPartitionCode(call, errorCode);
+    const topics = partitionCode === undefined
+      ? []
+      : yield* toFetchedTopics(partitions, ids, () => partitionCode);
+    return { errorCode, topics };
   }
   const report = createOffsetErrorReporter(call);
   const topics = yield* toFetchedTopics(
@@ -288,6 +288,18 @@ function* toFetchedGroup(
     },
   );
   return { errorCode: KAFKA_ERROR.NONE, topics };
+}
+
+/** Returns the error of each requested partition of a group that has failed, if the client needs one. */
+function findPartitionCode(
+  { apiVersion, connection }: KafkaCall,
+  groupCode: KafkaErrorCode,
+): KafkaErrorCode | undefined {
+  // Older versions can report the error only for each partition.
+  if (apiVersion < GROUP_ERROR_VERSION) return groupCode;
+  return needsUnstableOffsets(connection, groupCode)
+    ? KAFKA_ERROR.UNSTABLE_OFFSET_COMMIT
+    : undefined;
 }
 
 function* toFetchedTopics(

@@ -6,7 +6,10 @@
  * only when one of its connections changes state, after it has waited for at least a
  * second.
  */
-import { KAFKA_ERROR } from "../../../protocol/kafka/error_codes.ts";
+import {
+  KAFKA_ERROR,
+  type KafkaErrorCode,
+} from "../../../protocol/kafka/error_codes.ts";
 import { HEARTBEAT } from "../../../protocol/kafka/messages/groups.ts";
 import { OFFSET_COMMIT } from "../../../protocol/kafka/messages/offsets.ts";
 import {
@@ -45,6 +48,21 @@ export function isLibrdkafka({ softwareName }: KafkaConnection): boolean {
  */
 export function mayOvertakeRetries(connection: KafkaConnection): boolean {
   return isLibrdkafka(connection);
+}
+
+/**
+ * Reports whether a client must also be told that its offsets are unstable when an
+ * OffsetFetch fails with `errorCode`. librdkafka looks up the coordinator after these
+ * errors, but repeats the request only for unstable offsets. Otherwise it never starts
+ * to read the partitions that it has just been assigned.
+ */
+export function needsUnstableOffsets(
+  connection: KafkaConnection,
+  errorCode: KafkaErrorCode,
+): boolean {
+  return isLibrdkafka(connection) &&
+    (errorCode === KAFKA_ERROR.NOT_COORDINATOR ||
+      errorCode === KAFKA_ERROR.COORDINATOR_NOT_AVAILABLE);
 }
 
 /** The workaround for librdkafka. */

@@ -80,17 +80,22 @@ export class StatusError extends Error {
   override readonly name = "StatusError";
   readonly code: StatusCode;
   readonly wireCode: number;
-  readonly details: Uint8Array | undefined;
   readonly trailers: Metadata;
   readonly outcome: CallOutcome;
+  readonly #details: Uint8Array | undefined;
 
   constructor(code: StatusCode, message: string, options: StatusOptions = {}) {
     super(message, "cause" in options ? { cause: options.cause } : undefined);
     this.code = code;
     this.wireCode = options.wireCode ?? code;
-    this.details = options.details;
+    this.#details = options.details;
     this.trailers = options.trailers ?? new Metadata();
     this.outcome = options.outcome ?? "answered";
+  }
+
+  /** The encoded details. A getter keeps these bytes out of the report of an uncaught error. */
+  get details(): Uint8Array | undefined {
+    return this.#details;
   }
 }
 

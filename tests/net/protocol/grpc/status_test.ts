@@ -96,3 +96,10 @@ Deno.test("encodeStatus() truncates a long message and omits large details", () 
   );
   assert.ok(bytes < 4_096, `${bytes} bytes`);
 });
+
+Deno.test("an inspected StatusError omits its encoded details", () => {
+  const details = new Uint8Array(400);
+  const error = new StatusError(16, "The token has expired", { details });
+  assert.equal(error.details, details);
+  assert.doesNotMatch(Deno.inspect(error), /Uint8Array/);
+});

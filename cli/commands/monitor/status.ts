@@ -439,7 +439,9 @@ export function formatVerdict(
     return { text: `needs attention: ${failure}; ${advice}`, color: "red" };
   }
   if (findings.length > 0) {
-    const problems = formatCount(findings.length, "problem");
+    // `doctor` also lists the problems of queues that are not stuck.
+    const bound = queues.some(needsAttention) ? "at least " : "";
+    const problems = bound + formatCount(findings.length, "problem");
     return { text: `needs attention: ${problems}; ${advice}`, color: "yellow" };
   }
   if (hasWaitingClients(nodes)) {

@@ -486,3 +486,14 @@ Deno.test("describeOvercount() warns if a plan counts a voter that does not resp
   );
   assert.equal(describe(2), undefined);
 });
+
+Deno.test("formatVerdict() does not present its count as complete if a queue has a problem", () => {
+  const format = (deadLetters: number): string =>
+    formatVerdict({
+      snapshot: { leader: "a", nodes: [], logs: [] },
+      findings: [{ severity: "care" }],
+      queues: [{ log: "mail", queue: "workers", deleted: 0, deadLetters }],
+    } as never).text;
+  assert.match(format(0), /^needs attention: 1 problem;/);
+  assert.match(format(3), /^needs attention: at least 1 problem;/);
+});

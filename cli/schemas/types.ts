@@ -1,0 +1,130 @@
+/**
+ * The interfaces between the commands, a schema registry with Confluent's API, and the
+ * formats Avro, Protobuf and JSON Schema. Agents know nothing of schemas.
+ */
+import type { RecordHeader } from "../../core/log/record/record.ts";
+
+/** The address and credentials of a schema registry. */
+export interface RegistryOptions {
+  /** The base URL of Confluent's API, without credentials. It may have a path. */
+  readonly url: string;
+  /** "USER:PASSWORD" for basic authentication, or else a bearer token. */
+  readonly login?: string | undefined;
+  /** The PEM file of the CAs that verify the registry. Defaults to the runtime's. */
+  readonly caFile?: string | undefined;
+  readonly timeoutMs: number;
+}
+
+/** The part of a record that a schema describes. */
+export type FieldRole = "key" | "value";
+
+/** A key or value, with the headers of its record, which may name its schema. */
+export interface RecordField {
+  readonly role: FieldRole;
+  readonly bytes: Uint8Array;
+  readonly headers: readonly RecordHeader[];
+}
+
+/** A format, as the registry names it. */
+export type SchemaFormat = "AVRO" | "PROTOBUF" | "JSON";
+
+/** Identifies a schema, and for Protobuf one of its messages. */
+export interface SchemaIdentity {
+  /** The registry's numeric ID, or the GUID that a header has. */
+  readonly id: number | string;
+  /** The full name of the Protobuf message. The other formats omit it. */
+  readonly message?: string | undefined;
+}
+
+/** The result of decoding a key or value. */
+export type DecodeResult =
+  /** The field names no schema. */
+  | { readonly kind: "plain" }
+  | {
+    readonly kind: "decoded";
+    /** One line of JSON, which the same schema encodes to an equal value. */
+    readonly json: string;
+    readonly format: SchemaFormat;
+    readonly schema: SchemaIdentity;
+  }
+  /** The field seems to name a schema, but the schema or the data is missing or invalid. */
+  | { readonly kind: "undecodable"; readonly reason: string };
+
+/** Selects a registered schema. `message` defaults to the first Protobuf message. */
+export type SchemaSelector =
+  | SchemaIdentity
+  | {
+    readonly subject: string;
+    /** Defaults to the latest version. */
+    readonly version?: number | undefined;
+    readonly message?: string | undefined;
+  };
+
+/** Encodes JSON with one schema. */
+export interface Encoder {
+  readonly format: SchemaFormat;
+  readonly schema: SchemaIdentity;
+  /**
+   * Returns the bytes of a key or value, which start with the schema's numeric ID. If
+   * `schema.id` is a GUID, they lack that prefix, and the record needs `createHeader`.
+   * Throws `invalid_argument`, with the path of the field, if the text does not fit.
+   */
+  encode(json: string): Uint8Array;
+  /** Returns the header that names the schema, or undefined if the bytes name it. */
+  createHeader(role: FieldRole): RecordHeader | undefined;
+}
+
+/**
+ * Decodes and encodes keys and values with the schemas of a registry, which it only
+ * reads. If the registry fails or rejects the login, a method rejects with a
+ * `ProglogError` that names the registry.
+ */
+export interface Schemas {
+  /** Decodes a field. It returns a promise only if it must ask the registry. */
+  decode(field: RecordField): DecodeResult | Promise<DecodeResult>;
+  /** Returns an encoder, or undefined if the registry lacks the subject, version or ID. */
+  findEncoder(selector: SchemaSelector): Promise<Encoder | undefined>;
+  /** Returns the versions of a subject in ascending order, or none if it does not exist. */
+  listVersions(subject: string): Promise<number[]>;
+  /** Closes the connections to the registry. */
+  close(): void;
+}
+
+/** The text of a schema, and of all schemas that it refers to. */
+export interface SchemaSource {
+  readonly text: string;
+  /** The direct and indirect references, each after those that it refers to. */
+  readonly references: readonly {
+    readonly name: string;
+    readonly text: string;
+  }[];
+}
+
+/**
+ * A compiled schema of one format. Its methods throw `invalid_argument` for data that
+ * does not fit, or that exceeds a limit.
+ */
+export interface CompiledSchema {
+  /**
+   * Decodes the bytes that follow the schema's ID. Protobuf's message indexes lead
+   * `payload`, unless a header has them, in which case they are `indexes`.
+   */
+  decode(payload: Uint8Array, indexes?: Uint8Array): DecodedPayload;
+  /** Returns the encoder of the schema, or of its Protobuf message with this name. */
+  createEncoder(message?: string): PayloadEncoder;
+}
+
+/** A decoded payload, and the full name of its Protobuf message. */
+export interface DecodedPayload {
+  readonly json: string;
+  readonly message?: string | undefined;
+}
+
+/** Encodes JSON as the bytes that follow a schema's ID and message indexes. */
+export interface PayloadEncoder {
+  /** The full name of the Protobuf message. */
+  readonly message?: string | undefined;
+  /** The encoded message indexes. They are empty except for Protobuf. */
+  readonly indexes: Uint8Array;
+  encode(json: string): Uint8Array;
+}

@@ -53,6 +53,7 @@ import {
 } from "./options/subcommands.ts";
 import type { CommandTrace } from "./shared/command_trace.ts";
 import { addCommands, isCommandName } from "./commands.ts";
+import { hideUrlCredentials } from "./text/url_credentials.ts";
 import { resolveRelativeTimes } from "./shared/time_options.ts";
 
 /**
@@ -237,7 +238,7 @@ function expandShorthand(args: readonly string[]): readonly string[] {
  * command's help.
  */
 function formatUsageError(failed: AnyCommand, text: string): string {
-  const original = text.trim().replace(/^error: /, "").replace(/\s+/g, " ")
+  const original = hideUrlCredentials(text).trim().replace(/^error: /, "").replace(/\s+/g, " ")
     .replace(/\.$/, "")
     .replace(
       /^command-argument value ('.*?') is invalid for argument '(.*?)'/,

@@ -9,6 +9,7 @@
 import { formatEndpoint } from "../../core/address.ts";
 import { parseAgentAddress } from "../../net/settings/connection.ts";
 import { toVariableName } from "../../net/settings/sources.ts";
+import { hideUrlCredentials } from "../text/url_credentials.ts";
 import { type AnyCommand, type Option, optionSource } from "./commander.ts";
 import { environmentVariableName, type UnusedVariable } from "./environment.ts";
 import { findIneffectiveOptions, isDestructive } from "./option_effects.ts";
@@ -102,7 +103,7 @@ export class InputCheck {
       ...findIneffectiveOptions(command),
       ...findEmptyToken(command, variables),
       ...findMisreadSubcommand(command),
-    ];
+    ].map(hideUrlCredentials);
   }
 
   /** Returns the warnings that may explain an error of the parser. */

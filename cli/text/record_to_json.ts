@@ -10,9 +10,12 @@ import {
   ZERO_TIMESTAMP_FLAG,
 } from "../../core/log/record/record.ts";
 import type { Fields } from "../../core/log/record/record_forms.ts";
+import type { DecodeResult, FieldRole } from "../schemas/types.ts";
 
 /** A record with its offset and append time. */
 export interface ConsumedRecord extends NewRecord {
+  /** The topic of the record, if several topics were read. */
+  readonly topic?: string | undefined;
   /** The partition of the record, if it was read from a topic. */
   readonly partition?: number | undefined;
   readonly offset: number;
@@ -20,6 +23,10 @@ export interface ConsumedRecord extends NewRecord {
    * When the leader appended the record, in Unix milliseconds; 0 if unknown.
    */
   readonly appendTimeMs: number;
+  /** The result of decoding `key` with a schema registry, if there is one. */
+  readonly decodedKey?: DecodeResult | undefined;
+  /** The result of decoding `value` with a schema registry, if there is one. */
+  readonly decodedValue?: DecodeResult | undefined;
 }
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -27,8 +34,9 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** Serializes a record as one line of JSON, omitting empty optional fields. */
 export function recordToJson(record: ConsumedRecord): string {
   const { offset, appendTimeMs, timestampMs, key, headers, value } = record;
-  const { flags = 0, partition } = record;
+  const { flags = 0, topic, partition, decodedKey, decodedValue } = record;
   return JSON.stringify({
+    topic,
     partition,
     offset,
     ...(appendTimeMs ? { append_time_ms: appendTimeMs } : {}),
@@ -37,13 +45,34 @@ export function recordToJson(record: ConsumedRecord): string {
       : {}),
     ...(headers?.length ? { headers: headers.map(encodeHeader) } : {}),
     ...(key?.length || flags & EMPTY_KEY_FLAG
-      ? encodeField("key", key ?? EMPTY_BYTES)
+      ? encodeRecordField("key", key ?? EMPTY_BYTES, decodedKey)
       : {}),
     ...(flags & TOMBSTONE_FLAG && value.length === 0
       ? { value: null }
-      : encodeField("value", value)),
+      : encodeRecordField("value", value, decodedValue)),
     ...(flags !== 0 && encodeFlags(flags)),
   });
+}
+
+/**
+ * Returns the fields of a key or value: the JSON text and the schema of a decoded one, or
+ * else its bytes, with the reason if it failed to decode.
+ */
+export function encodeRecordField(
+  role: FieldRole,
+  bytes: Uint8Array,
+  result: DecodeResult | undefined,
+): Fields {
+  if (result?.kind === "decoded") {
+    const { json, schema: { id, message } } = result;
+    return role === "key"
+      ? { key: json, key_schema_id: id, key_schema_message: message }
+      : { value: json, value_schema_id: id, value_schema_message: message };
+  }
+  const fields = encodeField(role, bytes);
+  return result?.kind === "undecodable"
+    ? { ...fields, [`${role}_schema_error`]: result.reason }
+    : fields;
 }
 
 function encodeHeader(header: RecordHeader): Fields {

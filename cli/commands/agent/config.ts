@@ -22,6 +22,7 @@ import {
   validateConfigFile,
 } from "../../options/settings.ts";
 import { formatTable } from "../../text/table.ts";
+import { hideUrlCredentials } from "../../text/url_credentials.ts";
 import { environmentVariableName } from "../../options/environment.ts";
 
 /** Creates the `proglog config` command. */
@@ -110,7 +111,7 @@ function toRow(command: AnyCommand, option: Option): SettingRow {
   const value = command.getOptionValue(key);
   const text = source === "default" && option.defaultValueDescription
     ? option.defaultValueDescription
-    : formatValue(value);
+    : hideUrlCredentials(formatValue(value));
   const from = source === "env"
     ? environmentVariableName(option)
     : source === "config"

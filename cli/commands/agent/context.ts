@@ -33,6 +33,7 @@ import { validateConfigFile } from "../../options/settings.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
 import { parseText } from "../../text/units.ts";
+import { hideUrlCredentials } from "../../text/url_credentials.ts";
 
 /** The valid names of a new context. `proglog copy` gives "/" and ":" a meaning. */
 const NAME_PATTERN = /^\w[\w.-]{0,199}$/;
@@ -97,7 +98,7 @@ function showCommand(): AnyCommand {
       if (values.json) return printJson(toJson(file, name));
       const rows = [...selectContext(file, name, getEnv)].map((
         [key, value],
-      ) => [key, `${value}`]);
+      ) => [key, hideUrlCredentials(`${value}`)]);
       formatTable([["context", name], ...rows]).forEach(printEscaped);
     });
 }
@@ -300,5 +301,6 @@ function toJson(file: ConfigFile, name: string): object {
 
 function toJsonValue(value: ConfigValue): unknown {
   if (Array.isArray(value)) return value.map(toJsonValue);
+  if (typeof value === "string") return hideUrlCredentials(value);
   return value instanceof AmbiguousScalar ? value.source : value;
 }

@@ -9,6 +9,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
+import { addRegistryOptions } from "../../options/registry_options.ts";
 import { logOption, topicOption } from "../../shared/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import { printWithheldNotice } from "../../shared/withheld.ts";
@@ -28,7 +29,7 @@ export function getCommand(): AnyCommand {
       "proglog get photo --topic files --raw > photo.jpg",
     ],
   }).argument("<key>", "key to look up");
-  return addClientOptions(command)
+  return addRegistryOptions(addClientOptions(command))
     .addOption(logOption().default("default"))
     .addOption(topicOption('compacted topic to read (default: "default")'))
     .addOption(

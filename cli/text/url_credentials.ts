@@ -1,0 +1,7 @@
+/** Hides the credentials of URLs in text that is printed. */
+
+/** Replaces the user and password of each URL in `text` with "***". */
+export function hideUrlCredentials(text: string): string {
+  // The match extends to the last "@", because a mistyped password may contain one.
+  return text.replace(/:\/\/\S*@/g, "://***@");
+}

@@ -129,12 +129,14 @@ const CORE_EXCEPTION = {
  */
 const ALLOWED_IMPORTERS: Readonly<Record<string, string>> = {
   "@bufbuild/protobuf": "net/rpc/",
+  "@cfworker/json-schema": "cli/schemas/json_schema/compile.ts",
   "@grpc/grpc-js": "cli/commands/monitor/grpc_check.ts",
   "@opentelemetry/api": "net/telemetry/otel_sdk.ts",
   "@opentelemetry/core": "net/telemetry/otel_sdk.ts",
   "@opentelemetry/exporter-trace-otlp-http": "net/telemetry/otel_sdk.ts",
   "@opentelemetry/resources": "net/telemetry/otel_sdk.ts",
   "@opentelemetry/sdk-trace": "net/telemetry/otel_sdk.ts",
+  "avsc": "cli/schemas/avro/parse_schema.ts",
   "aws4fetch": "net/store/s3/signer.ts",
   "casbin": "net/auth/authorizer.ts",
   "commander": "cli/options/commander.ts",

@@ -1,0 +1,216 @@
+/**
+ * Parses Avro schemas with avsc, which validates them and resolves their names. Its codecs
+ * are not used: they replace invalid UTF-8, and do not bound the work for a record.
+ */
+import avsc from "avsc";
+import { getErrorMessage, ProglogError } from "../../../core/errors.ts";
+import { JsonNumber, type JsonValue, parseSchemaJson } from "../exact_json.ts";
+import { DECIMAL_DIGITS_MAX } from "../limits.ts";
+import type { SchemaSource } from "../types.ts";
+import type { AvroType, BinaryType, Field, TimeType } from "./types.ts";
+
+/** The attributes of a type's definition that are read here. */
+interface Definition {
+  readonly type?: unknown;
+  readonly name?: unknown;
+  readonly logicalType?: unknown;
+  readonly precision?: unknown;
+  readonly scale?: unknown;
+  readonly symbols?: string[];
+  readonly fields?: { readonly default?: JsonValue }[];
+}
+
+const COMPLEX_TYPES = ["record", "error", "enum", "array", "map", "fixed"];
+const PRIMITIVE_TYPE = /^(null|boolean|int|long|float|double|bytes|string)$/;
+const REASON_LENGTH_MAX = 200;
+
+/** The logical types of time, by their underlying type and name. */
+const TIME_TYPES: Readonly<Record<string, TimeType>> = {
+  "int date": { kind: "date", digits: 0 },
+  "int time-millis": { kind: "time", digits: 3 },
+  "long time-micros": { kind: "time", digits: 6 },
+  "long timestamp-millis": { kind: "timestamp", digits: 3 },
+  "long timestamp-micros": { kind: "timestamp", digits: 6 },
+  "long timestamp-nanos": { kind: "timestamp", digits: 9 },
+  "long local-timestamp-millis": { kind: "local-timestamp", digits: 3 },
+  "long local-timestamp-micros": { kind: "local-timestamp", digits: 6 },
+  "long local-timestamp-nanos": { kind: "local-timestamp", digits: 9 },
+};
+
+/** Returns the root type of a schema. Throws `invalid_argument` if it is invalid. */
+export function parseAvroSchema(source: SchemaSource): AvroType {
+  const parser = new SchemaParser();
+  // The same schema may be registered under several names.
+  const texts = new Set(source.references.map(({ text }) => text));
+  for (const text of texts) parser.parse(text);
+  return parser.parse(source.text);
+}
+
+/** Parses schemas that share their named types. */
+class SchemaParser {
+  readonly #namedTypes: Record<string, avsc.Type> = Object.create(null);
+  readonly #definitions = new Map<avsc.Type, Definition>();
+  /** The definitions that avsc is parsing, which the hook must not intercept again. */
+  readonly #prepared = new Set<unknown>();
+  readonly #converted = new Map<avsc.Type, AvroType>();
+
+  parse(text: string): AvroType {
+    const schema = toPlain(parseSchemaJson(text)) as avsc.Schema;
+    let type: avsc.Type;
+    try {
+      type = avsc.Type.forSchema(schema, {
+        registry: this.#namedTypes,
+        typeHook: (schema, options) => this.#parseDefinition(schema, options),
+        noAnonymousTypes: true,
+        omitRecordMethods: true,
+        wrapUnions: true,
+      });
+    } catch (cause) {
+      const reason = getErrorMessage(cause).slice(0, REASON_LENGTH_MAX);
+      throw new ProglogError("invalid_argument", reason, { cause });
+    }
+    // In the order of definition, a long chain of names causes no deep recursion.
+    for (const named of Object.values(this.#namedTypes)) this.#convert(named);
+    return this.#convert(type);
+  }
+
+  /** Parses a definition without the valid parts that avsc rejects, and keeps them. */
+  #parseDefinition(
+    schema: unknown,
+    options: Partial<avsc.ForSchemaOptions>,
+  ): avsc.Type | undefined {
+    if (typeof schema !== "object" || Array.isArray(schema)) return undefined;
+    if (this.#prepared.has(schema)) return undefined;
+    const definition = schema as Definition;
+    const { type, name, fields, symbols } = definition;
+    const isDefinition = typeof type !== "string" ||
+      COMPLEX_TYPES.includes(type) || PRIMITIVE_TYPE.test(type);
+    if (!isDefinition) return avsc.Type.forSchema(type, options);
+    const prepared = {
+      ...definition,
+      default: undefined,
+      // A full name overrides the namespace.
+      ...(String(name).includes(".") && { namespace: undefined }),
+      // avsc rounds long defaults, and wants a union's default to be of its first type.
+      ...(Array.isArray(fields) &&
+        { fields: fields.map((field) => ({ ...field, default: undefined })) }),
+      // avsc mistakes a symbol such as "valueOf" for a duplicate.
+      ...(Array.isArray(symbols) && { symbols: symbols.map(escapeSymbol) }),
+    };
+    this.#prepared.add(prepared);
+    const parsed = avsc.Type.forSchema(prepared as avsc.Schema, options);
+    this.#definitions.set(parsed, definition);
+    return parsed;
+  }
+
+  #convert(type: avsc.Type): AvroType {
+    const converted = this.#converted.get(type) ?? this.#convertNew(type);
+    this.#converted.set(type, converted);
+    return converted;
+  }
+
+  #convertNew(type: avsc.Type): AvroType {
+    const definition = this.#definitions.get(type) ?? {};
+    const kind = type.typeName;
+    switch (kind) {
+      case "null":
+      case "boolean":
+      case "float":
+      case "double":
+        return { kind };
+      case "int":
+      case "long":
+        return { kind, time: TIME_TYPES[`${kind} ${definition.logicalType}`] };
+      case "string":
+        return { kind, isUuid: definition.logicalType === "uuid" };
+      case "bytes":
+        return convertBinary(definition, undefined);
+      case "fixed":
+        return convertBinary(definition, (type as avsc.types.FixedType).size);
+      case "enum":
+        return { kind, symbols: definition.symbols ?? [] };
+      case "array": {
+        const { itemsType } = type as avsc.types.ArrayType;
+        return { kind, items: this.#convert(itemsType) };
+      }
+      case "map": {
+        const { valuesType } = type as avsc.types.MapType;
+        return { kind, items: this.#convert(valuesType as avsc.Type) };
+      }
+      case "record":
+      case "error":
+        return this.#convertRecord(type as avsc.types.RecordType, definition);
+      default: {
+        const { types } = type as avsc.types.WrappedUnionType;
+        const branches = types.map((branch, index) => ({
+          index,
+          name: branch.branchName ?? "",
+          type: this.#convert(branch),
+        }));
+        return { kind: "union", branches };
+      }
+    }
+  }
+
+  #convertRecord(
+    type: avsc.types.RecordType,
+    definition: Definition,
+  ): AvroType {
+    const fields = new Map<string, Field>();
+    const record: AvroType = { kind: "record", fields };
+    // The fields may refer to the record.
+    this.#converted.set(type, record);
+    for (const [index, field] of type.fields.entries()) {
+      fields.set(field.name, {
+        type: this.#convert(field.type),
+        defaultValue: definition.fields?.[index]?.default,
+      });
+    }
+    return record;
+  }
+}
+
+/** Converts a schema to plain objects, except for its defaults, which stay exact. */
+function toPlain(value: JsonValue): unknown {
+  if (value instanceof JsonNumber) return Number(value.text);
+  if (Array.isArray(value)) return value.map(toPlain);
+  if (!(value instanceof Map)) return value;
+  return Object.fromEntries(
+    value.entries().map((
+      [key, item],
+    ) => [key, key === "default" ? item : toPlain(item)]),
+  );
+}
+
+function escapeSymbol(symbol: unknown): unknown {
+  const isInherited = typeof symbol === "string" && symbol in Object.prototype;
+  return isInherited ? `__inherited_${symbol}` : symbol;
+}
+
+/** Converts a `bytes` or `fixed`. As specified, it ignores an invalid logical type. */
+function convertBinary(
+  { logicalType, precision, scale = 0 }: Definition,
+  sizeBytes: number | undefined,
+): BinaryType {
+  let logical: BinaryType["logical"];
+  if (logicalType === "uuid" && sizeBytes === 16) {
+    logical = { kind: "uuid" };
+  } else if (logicalType === "duration" && sizeBytes === 12) {
+    logical = { kind: "duration" };
+  } else if (
+    logicalType === "decimal" && sizeBytes !== 0 && isCount(precision) &&
+    precision > 0 && isCount(scale) &&
+    scale <= Math.min(precision, DECIMAL_DIGITS_MAX)
+  ) {
+    logical = {
+      kind: "decimal",
+      precision: Math.min(precision, DECIMAL_DIGITS_MAX),
+      scale,
+    };
+  }
+  return { kind: "binary", sizeBytes, logical };
+}
+
+function isCount(value: unknown): value is number {
+  return typeof value === "number" && Number.isInteger(value) && value >= 0;
+}

@@ -1,0 +1,77 @@
+/** Matches the patterns of a JSON Schema in linear time, with RE2. */
+import { ProglogError } from "../../../core/errors.ts";
+import { RE2JS, RE2JSException } from "../../../net/re2.ts";
+import { describeJson } from "../exact_json.ts";
+
+/** Maximum length of a pattern, which bounds the time to compile it. */
+const PATTERN_LENGTH_MAX = 2_000;
+/** Maximum total number of instructions of the compiled patterns of a schema. */
+const INSTRUCTIONS_MAX = 100_000;
+/** Maximum work for one value, as instructions times characters. */
+const STEPS_MAX = 200_000_000;
+
+/** The characters of `\s` in ECMAScript. In RE2, it has only those of ASCII. */
+const SPACES = String.raw`\t-\r\p{Zs}\x{2028}\x{2029}\x{feff}`;
+
+/** The patterns of one schema, each compiled on its first use. */
+export class Patterns {
+  /** The compiled patterns, or undefined for those that cannot be checked. */
+  readonly #compiled = new Map<string, RE2JS | undefined>();
+  #instructionCount = 0;
+  #stepCount = 0;
+
+  /** Resets the limit of work, before the validation of a value. */
+  startValue(): void {
+    this.#stepCount = 0;
+  }
+
+  /**
+   * Reports whether a pattern matches a part of `text`. Throws `unavailable` if RE2 cannot
+   * check the pattern, and `invalid_argument` if the value needs too much work.
+   */
+  test(pattern: string, text: string): boolean {
+    const compiled = this.#compiled
+      .getOrInsertComputed(pattern, () => this.#compile(pattern));
+    if (compiled === undefined) {
+      throw new ProglogError(
+        "unavailable",
+        `the pattern ${describeJson(pattern)} of the schema cannot be ` +
+          "checked: it is invalid or too large, or has a lookaround or a backreference",
+      );
+    }
+    this.#stepCount += compiled.programSize() * (text.length + 1);
+    if (this.#stepCount <= STEPS_MAX) return compiled.test(text);
+    throw new ProglogError(
+      "invalid_argument",
+      `the value is too long for the pattern ${describeJson(pattern)}`,
+    );
+  }
+
+  #compile(pattern: string): RE2JS | undefined {
+    if (pattern.length > PATTERN_LENGTH_MAX) return undefined;
+    if (this.#instructionCount > INSTRUCTIONS_MAX) return undefined;
+    try {
+      const compiled = RE2JS.compile(translate(pattern));
+      this.#instructionCount += compiled.programSize();
+      return this.#instructionCount > INSTRUCTIONS_MAX ? undefined : compiled;
+    } catch (error) {
+      if (error instanceof RE2JSException) return undefined;
+      throw error;
+    }
+  }
+}
+
+/** Rewrites the parts of an ECMAScript pattern that have another meaning in RE2. */
+function translate(pattern: string): string {
+  const withClasses = pattern.replace(
+    /\[(?:\\.|[^\\\]])*\]|\\.|\./gs,
+    (token) => {
+      if (token === ".") return String.raw`[^\n\r\x{2028}\x{2029}]`;
+      if (token === "[^]") return "(?s:.)";
+      if (token === "\\s") return `[${SPACES}]`;
+      if (token === "\\S") return `[^${SPACES}]`;
+      return token.replace(/\\./gs, (item) => item === "\\s" ? SPACES : item);
+    },
+  );
+  return RE2JS.translateRegExp(withClasses);
+}

@@ -1,0 +1,189 @@
+/**
+ * Sends GET requests to a schema registry. It follows no redirect, and its messages quote
+ * neither the login nor a response, which might repeat the login.
+ */
+import { Buffer } from "node:buffer";
+import * as http from "node:http";
+import { decodeCertificates, formatBlock } from "../../certs/pem.ts";
+import { toBase64 } from "../../core/bytes/base64.ts";
+import { type ErrorCode, ProglogError } from "../../core/errors.ts";
+import { createScheduler } from "../../net/os/clock.ts";
+import { readText } from "../../net/os/files.ts";
+import { getEnv } from "../../net/os/process.ts";
+import { getSystemCode } from "../../net/os/system_error.ts";
+import { HttpsAgent } from "../../net/transport/https_agent.ts";
+import { parseProxy } from "../../net/transport/proxy.ts";
+import { explainServerFailure } from "../../net/transport/tls_errors.ts";
+import { RESPONSE_BYTES_MAX } from "./limits.ts";
+import type { RegistryOptions } from "./types.ts";
+
+/** Requests are rare, so each has its own connection, which cannot have gone stale. */
+const POOL_OPTIONS: http.AgentOptions = { keepAlive: false, maxSockets: 8 };
+const ACCEPTED_TYPES =
+  "application/vnd.schemaregistry.v1+json, application/json";
+
+/** A response. It has no `text` if its body exceeds `RESPONSE_BYTES_MAX`. */
+export interface RegistryResponse {
+  readonly status: number;
+  readonly text: string | undefined;
+}
+
+/** The connections to one registry. */
+export class RegistryHttp {
+  readonly #url: URL;
+  readonly #basePath: string;
+  readonly #headers: http.OutgoingHttpHeaders;
+  readonly #timeoutMs: number;
+  readonly #agent: http.Agent;
+  /** The functions that end the requests in flight. */
+  readonly #aborts = new Set<(error: ProglogError) => void>();
+  #isClosed = false;
+
+  /** Throws `invalid_argument` for an invalid URL, login or CA file. */
+  constructor(options: RegistryOptions) {
+    const { login, timeoutMs } = options;
+    this.#url = parseUrl(options.url);
+    this.#basePath = this.#url.pathname.replace(/\/+$/, "");
+    this.#timeoutMs = timeoutMs;
+    this.#headers = {
+      accept: ACCEPTED_TYPES,
+      ...(login && { authorization: formatAuthorization(login) }),
+    };
+    this.#agent = this.#url.protocol === "https:"
+      ? createTlsAgent(options)
+      : new http.Agent(POOL_OPTIONS);
+  }
+
+  /** Whether the requests have a login. */
+  get hasLogin(): boolean {
+    return this.#headers.authorization !== undefined;
+  }
+
+  /** Returns the response for a path below the base URL, whatever its status. */
+  async get(path: string): Promise<RegistryResponse> {
+    if (this.#isClosed) throw this.error("cancelled", "the client is closed");
+    const { promise, resolve, reject } = Promise.withResolvers<
+      RegistryResponse
+    >();
+    const onError = (error: Error): void =>
+      reject(this.error("unavailable", describeFailure(error)));
+    const request = http.get(this.#url, {
+      path: this.#basePath + path,
+      headers: this.#headers,
+      agent: this.#agent,
+    }, (response) => readResponse(response).then(resolve, onError));
+    request.on("error", onError);
+    const cancelTimer = createScheduler().after(this.#timeoutMs, () => {
+      const reason = `no response within ${this.#timeoutMs} ms`;
+      reject(this.error("unavailable", reason));
+    });
+    this.#aborts.add(reject);
+    try {
+      return await promise;
+    } finally {
+      this.#aborts.delete(reject);
+      cancelTimer();
+      request.destroy();
+    }
+  }
+
+  /** Returns an error that names the registry. */
+  error(code: ErrorCode, reason: string): ProglogError {
+    const name = this.#url.origin + this.#basePath;
+    const message = `Cannot read from the schema registry ${name}: ${reason}`;
+    return new ProglogError(code, message, { outcome: "not_done" });
+  }
+
+  /** Ends the requests in flight, and refuses further ones. */
+  close(): void {
+    this.#isClosed = true;
+    for (const abort of this.#aborts) {
+      abort(this.error("cancelled", "the client is closed"));
+    }
+    this.#agent.destroy();
+  }
+}
+
+/** Parses the base URL. The errors do not quote it, because it may have a password. */
+function parseUrl(text: string): URL {
+  const fail = (reason: string): never => {
+    const message = `The URL of the schema registry ${reason}`;
+    throw new ProglogError("invalid_argument", message);
+  };
+  const url = URL.parse(text);
+  if (url === null || !["http:", "https:"].includes(url.protocol)) {
+    return fail("must be a valid http:// or https:// URL");
+  }
+  if (url.username || url.password) fail("must not contain a login");
+  if (url.search || url.hash) fail("must not have a query or a fragment");
+  return url;
+}
+
+function formatAuthorization(login: string): string {
+  if (login.includes(":")) {
+    return `Basic ${Buffer.from(login).toString("base64")}`;
+  }
+  if (/^[!-~]+$/.test(login)) return `Bearer ${login}`;
+  throw new ProglogError(
+    "invalid_argument",
+    "The login of the schema registry must be USER:PASSWORD, or a token of printable ASCII characters without spaces",
+  );
+}
+
+function createTlsAgent({ caFile, timeoutMs }: RegistryOptions): http.Agent {
+  const read = (name: string): string | undefined =>
+    getEnv(name.toLowerCase())?.trim() || getEnv(name)?.trim() || undefined;
+  return new HttpsAgent(POOL_OPTIONS, {
+    tls: { ca: caFile === undefined ? undefined : readCas(caFile) },
+    proxy: parseProxy({
+      name: "HTTPS_PROXY",
+      url: read("HTTPS_PROXY"),
+      exceptions: read("NO_PROXY"),
+    }),
+    connectTimeoutMs: timeoutMs,
+    getEnv,
+  });
+}
+
+function readCas(path: string): string {
+  const pem = readText(path, {
+    noun: "CA file",
+    kind: "certificate",
+    suffix: " of the schema registry",
+  });
+  const blocks = decodeCertificates(pem)
+    .map((der) => formatBlock("CERTIFICATE", toBase64(der)));
+  if (blocks.length > 0) return blocks.join("");
+  throw new ProglogError(
+    "invalid_argument",
+    `The CA file ${path} of the schema registry contains no PEM certificate`,
+  );
+}
+
+async function readResponse(
+  response: http.IncomingMessage,
+): Promise<RegistryResponse> {
+  const status = response.statusCode ?? 0;
+  const chunks: Uint8Array[] = [];
+  let sizeBytes = 0;
+  for await (const chunk of response) {
+    sizeBytes += chunk.length;
+    if (sizeBytes > RESPONSE_BYTES_MAX) return { status, text: undefined };
+    chunks.push(chunk);
+  }
+  return { status, text: Buffer.concat(chunks).toString() };
+}
+
+function describeFailure(error: Error): string {
+  const code = getSystemCode(error);
+  if (code === "ECONNRESET" || code === "EPIPE") {
+    return "the connection was closed before the response was complete";
+  }
+  if (/WRONG_VERSION_NUMBER|InvalidContentType/.test(code + error.message)) {
+    return "the server does not use TLS; check whether the URL should start with http://";
+  }
+  if (code.startsWith("HPE_")) {
+    return "the response is not HTTP; check the port, and whether the URL should start with https://";
+  }
+  return explainServerFailure(error);
+}

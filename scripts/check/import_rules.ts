@@ -146,6 +146,7 @@ const ALLOWED_IMPORTERS: Readonly<Record<string, string>> = {
   "node-forge": "certs/",
   "pino": "net/telemetry/logger.ts",
   "preact": "cli/console/ui/",
+  "protobufjs": "cli/schemas/protobuf/parse.ts",
   "re2js": "net/re2.ts",
   "string-width": "cli/text/load_string_width.cjs",
   "tar": "scripts/release/tarball.ts",

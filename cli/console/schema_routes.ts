@@ -1,0 +1,219 @@
+/**
+ * The console's routes that decode and encode records. The login of the registry belongs
+ * to the console, so each request names a topic, and is served only if the visitor may
+ * consume or produce to that topic.
+ */
+import { Buffer } from "node:buffer";
+import { setImmediate } from "node:timers/promises";
+import { formatPermission } from "../../core/cluster/access/notation.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { SLICE_MS } from "../../core/timing/time_slicer.ts";
+import type { ProglogClient } from "../../net/client/client.ts";
+import type {
+  DecodeResult,
+  FieldRole,
+  RecordField,
+  Schemas,
+  SchemaSelector,
+} from "../schemas/types.ts";
+import {
+  DECODE_FIELDS_MAX,
+  type DecodeResponse,
+  type EncodeResponse,
+  type RegistryFailure,
+  type SubjectResponse,
+} from "../shared/schema_messages.ts";
+
+/** The length of decoded JSON at which a response ends. JSON can be far larger than its bytes. */
+const DECODED_CHARS_MAX = 8_000_000;
+const HEADERS_MAX = 100;
+
+/** Handles the parsed JSON body of a request. `client` has the visitor's rights. */
+export type SchemaRoute = (
+  body: unknown,
+  client: ProglogClient,
+) => Promise<unknown>;
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Handles a request for a topic to which the visitor has access. */
+type Handler = (
+  schemas: Schemas,
+  topic: string,
+  request: Fields,
+) => Promise<unknown>;
+
+/** Returns the routes by path. Without a registry, there are none. */
+export function createSchemaRoutes(
+  schemas: Schemas | undefined,
+): Map<string, SchemaRoute> {
+  if (schemas === undefined) return new Map();
+  const createRoute =
+    (action: "consume" | "produce", handle: Handler): SchemaRoute =>
+    async (body, client) => {
+      const request = parseObject(body, "body");
+      const topic = parseString(request["topic"], "topic");
+      await authorize(client, action, topic);
+      return await handle(schemas, topic, request);
+    };
+  return new Map([
+    ["/schemas/decode", createRoute("consume", decode)],
+    ["/schemas/subject", createRoute("produce", describeSubject)],
+    ["/schemas/encode", createRoute("produce", encode)],
+  ]);
+}
+
+async function authorize(
+  client: ProglogClient,
+  action: "consume" | "produce",
+  topic: string,
+): Promise<void> {
+  const resource = { kind: "log", name: topic, isPrefix: false } as const;
+  const { isAllowed } = await client.access.explain({ action, resource });
+  if (isAllowed) return;
+  const permission = formatPermission({ action, resource });
+  throw new ProglogError(
+    "permission_denied",
+    `Cannot use the schemas of topic ${topic}: you lack ${permission}`,
+  );
+}
+
+async function decode(
+  schemas: Schemas,
+  _topic: string,
+  request: Fields,
+): Promise<DecodeResponse | RegistryFailure> {
+  const fields = parseArray(request["fields"], "fields", DECODE_FIELDS_MAX);
+  const results: DecodeResult[] = [];
+  let charCount = 0;
+  let sliceStartMs = performance.now();
+  for (const item of fields) {
+    const field = parseField(item);
+    let result: DecodeResult;
+    try {
+      result = await schemas.decode(field);
+    } catch (error) {
+      return toRegistryFailure(error);
+    }
+    results.push(result);
+    if (result.kind === "decoded") charCount += result.json.length;
+    if (charCount >= DECODED_CHARS_MAX) break;
+    if (performance.now() - sliceStartMs >= SLICE_MS) {
+      await setImmediate();
+      sliceStartMs = performance.now();
+    }
+  }
+  return { results };
+}
+
+async function describeSubject(
+  schemas: Schemas,
+  topic: string,
+  request: Fields,
+): Promise<SubjectResponse | RegistryFailure> {
+  const subject = `${topic}-${parseRole(request["role"])}`;
+  try {
+    const versions = await schemas.listVersions(subject);
+    if (versions.length === 0) return { subject, versions };
+    const version = versions.at(-1);
+    const encoder = await schemas.findEncoder({ subject, version });
+    return { subject, versions, format: encoder?.format };
+  } catch (error) {
+    return toRegistryFailure(error);
+  }
+}
+
+async function encode(
+  schemas: Schemas,
+  topic: string,
+  request: Fields,
+): Promise<EncodeResponse | RegistryFailure> {
+  const role = parseRole(request["role"]);
+  const json = parseString(request["json"], "json");
+  const selector = parseSelector(request["schema"], `${topic}-${role}`);
+  const encoder = await schemas.findEncoder(selector).catch(toRegistryFailure);
+  if (encoder === undefined) {
+    const name = "id" in selector
+      ? `schema ${selector.id}`
+      : `version ${selector.version} of ${selector.subject}`;
+    throw new ProglogError(
+      "not_found",
+      `Cannot encode the ${role}: the registry has no ${name}`,
+    );
+  }
+  if ("registryFailure" in encoder) return encoder;
+  return { bytes: Buffer.from(encoder.encode(json)).toString("base64") };
+}
+
+/** Returns the response for an error of the registry, and rethrows any other. */
+function toRegistryFailure(error: unknown): RegistryFailure {
+  if (!isProglogError(error)) throw error;
+  return { registryFailure: error.message };
+}
+
+/** Parses the choice of a schema. A request can name no subject but its topic's. */
+function parseSelector(value: unknown, subject: string): SchemaSelector {
+  const { id, version, message: name } = parseObject(value, "schema");
+  const message = name === undefined ? undefined : parseString(name, "message");
+  if (isWholeNumber(version)) return { subject, version, message };
+  if (isWholeNumber(id) || isGuid(id)) return { id, message };
+  throw invalidRequestError("schema", "a version, an ID or a GUID");
+}
+
+function isWholeNumber(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
+}
+
+function isGuid(value: unknown): value is string {
+  return typeof value === "string" && /^[0-9a-f-]{36}$/i.test(value);
+}
+
+function parseField(value: unknown): RecordField {
+  const { role, bytes, headers } = parseObject(value, "field");
+  return {
+    role: parseRole(role),
+    bytes: parseBytes(bytes, "bytes"),
+    headers: parseArray(headers, "headers", HEADERS_MAX).map((header) => {
+      const { name, value } = parseObject(header, "header");
+      return {
+        name: parseString(name, "header name"),
+        value: parseBytes(value, "header value"),
+      };
+    }),
+  };
+}
+
+function parseRole(value: unknown): FieldRole {
+  if (value === "key" || value === "value") return value;
+  throw invalidRequestError("role", '"key" or "value"');
+}
+
+function parseBytes(value: unknown, name: string): Uint8Array {
+  const text = parseString(value, name);
+  const bytes = Buffer.from(text, "base64");
+  // Buffer skips invalid characters.
+  if (bytes.toString("base64") === text) return bytes;
+  throw invalidRequestError(name, "base64");
+}
+
+function parseString(value: unknown, name: string): string {
+  if (typeof value === "string") return value;
+  throw invalidRequestError(name, "a string");
+}
+
+function parseObject(value: unknown, name: string): Fields {
+  if (typeof value === "object" && value !== null) return value as Fields;
+  throw invalidRequestError(name, "an object");
+}
+
+function parseArray(value: unknown, name: string, max: number): unknown[] {
+  if (Array.isArray(value) && value.length <= max) return value;
+  throw invalidRequestError(name, `a list of at most ${max} items`);
+}
+
+function invalidRequestError(name: string, expected: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Invalid request: the ${name} must be ${expected}`,
+  );
+}

@@ -50,3 +50,20 @@ export function isDialable(text: string): boolean {
   const endpoint = parseEndpoint(text);
   return endpoint !== undefined && endpoint.port > 0;
 }
+
+/**
+ * Returns the key by which addresses are grouped: an IPv4 address, or the /64
+ * prefix of an IPv6 address, since one site controls all of it.
+ */
+export function toNetworkKey(address: string): string {
+  const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address)?.[1];
+  if (mapped !== undefined) return mapped;
+  if (!address.includes(":")) return address;
+  const [head = "", tail] = address.split("::");
+  const groups = head === "" ? [] : head.split(":");
+  if (tail !== undefined) {
+    const tailGroupCount = tail === "" ? 0 : tail.split(":").length;
+    while (groups.length < 8 - tailGroupCount) groups.push("0");
+  }
+  return groups.slice(0, 4).join(":");
+}

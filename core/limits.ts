@@ -337,3 +337,6 @@ export const IDEMPOTENCY_KEY_COUNT_MAX = 100_000;
 export const IDEMPOTENCY_TTL_DEFAULT_MS = 24 * 3_600_000;
 /** Maximum time for which a request can have its idempotency key stored. */
 export const IDEMPOTENCY_TTL_MAX_MS = 30 * 24 * 3_600_000;
+
+/** Maximum size of a request to log in, which a client sends before it is authenticated. */
+export const LOGIN_BYTES_MAX = 4 * 1024;

@@ -109,13 +109,15 @@ export function toPasswordHash(
   };
 }
 
-/** Reports whether a password matches a credential. */
-export async function verifyPassword(
+/** Returns the ClientKey of a password, or undefined if it does not match the credential. */
+export async function findClientKey(
   text: string,
   hash: PasswordHash,
-): Promise<boolean> {
-  const { storedKey } = toPasswordHash(await saltPassword(text, hash), hash);
-  return isSameKey(storedKey, hash.storedKey);
+): Promise<Uint8Array | undefined> {
+  const saltedPassword = await saltPassword(text, hash);
+  const clientKey = hmac(hash.mechanism, saltedPassword, "Client Key");
+  const storedKey = digest(hash.mechanism, clientKey);
+  return isSameKey(storedKey, hash.storedKey) ? clientKey : undefined;
 }
 
 /** Reports whether a ClientProof of an AuthMessage matches a credential. */

@@ -1,5 +1,8 @@
-/** The hash by which files and the cluster's state identify a bearer token. */
+/** The forms by which files, nodes and the cluster's state identify a bearer token. */
 import { createHash } from "node:crypto";
+
+/** The start of every token that is a session. See net/service/access/sessions.ts. */
+export const SESSION_PREFIX = "proglog_session.";
 
 /** Returns the SHA-256 hash of a token in hex. */
 export function hashToken(token: string): string {

@@ -129,6 +129,7 @@ export function assembleAgent(
   const kafka: KafkaPart = new KafkaPart({
     ...wiring,
     service: () => rpc.service!,
+    passwords: rpc.passwords,
     advertise: (tags) => updateTags({ kafka: tags }),
     isInSync: () => readiness.isInSync,
   });

@@ -29,6 +29,7 @@ import type { Workarounds } from "../gateway/kafka/workarounds/workarounds.ts";
 import { getOpenFileLimit } from "../os/file_limit.ts";
 import { tryGetStorageSpace } from "../os/storage.ts";
 import { getStatusName } from "../rpc/error_status.ts";
+import type { PasswordVerifier } from "../service/access/password_verifier.ts";
 import type { NodeStatus } from "../service/admin/agent_process.ts";
 import type { SubjectLimits } from "../service/limits/subject_limits.ts";
 import type { Service } from "../service/service.ts";
@@ -73,6 +74,7 @@ export interface KafkaPartOptions {
   readonly security: Security;
   readonly sockets: Sockets;
   readonly limits: SubjectLimits;
+  readonly passwords: PasswordVerifier;
   readonly load: Pick<EventLoopLoad, "onSample" | "recordBehind">;
   /** Returns the service. It is first called when this part starts. */
   readonly service: () => Service;
@@ -278,19 +280,7 @@ export class KafkaPart implements Part {
     const { Workarounds } = await import(
       "../gateway/kafka/workarounds/workarounds.ts"
     );
-    const { PasswordVerifier } = await import(
-      "../gateway/kafka/password_verifier.ts"
-    );
-    const { limits, options, node, security } = this.#options;
-    const passwords = new PasswordVerifier({
-      ...context,
-      getAccess: () => node.groups.serviceReplica.access,
-      // The gossip key is the only secret that all nodes share.
-      getDecoyKey: () =>
-        new TextEncoder().encode(
-          node.gossip.keyring?.list()[0] ?? security.tls?.key,
-        ),
-    });
+    const { limits, options, passwords } = this.#options;
     this.#workarounds = new Workarounds({
       ...context,
       listConnections: () => server.sessions,

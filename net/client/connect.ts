@@ -4,6 +4,13 @@
  */
 import { requireEndpoint } from "../../core/address.ts";
 import {
+  ANONYMOUS_ORIGIN,
+  CREDENTIAL,
+  FORWARDED,
+  ON_BEHALF_OF,
+} from "../../core/call_headers.ts";
+import { ANONYMOUS } from "../../core/cluster/access/types.ts";
+import {
   callback,
   type Checks,
   flag,
@@ -133,6 +140,11 @@ export interface ClientOptions {
    */
   readonly readsFromAddrs?: boolean | undefined;
   /**
+   * Whether every call runs as the anonymous subject. It requires a node's certificate.
+   * @internal
+   */
+  readonly isAnonymous?: boolean | undefined;
+  /**
    * The parent span of all calls that the client makes.
    * @internal
    */
@@ -158,6 +170,7 @@ const CLIENT_OPTION_CHECKS = {
   onDial: optional(callback<() => void>()),
   onRepeatedChange: optional(callback<() => void>()),
   readsFromAddrs: optional(flag),
+  isAnonymous: optional(flag),
   trace: optional((value) => value as Trace),
 } satisfies Checks<ClientOptions>;
 
@@ -184,6 +197,13 @@ const PUMP_LIMITS: PumpLimits = {
   keepaliveIntervalMs: 5_000,
   keepaliveTimeoutMs: 10_000,
 };
+
+/** The headers of a request that a node makes for the anonymous subject. */
+const ANONYMOUS_FIELDS = [
+  [FORWARDED, ANONYMOUS_ORIGIN],
+  [ON_BEHALF_OF, ANONYMOUS],
+  [CREDENTIAL, "anonymous:"],
+] as const;
 
 /**
  * Returns a client, which connects on its first call.
@@ -234,6 +254,7 @@ export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
       messageBytesMax: options.messageBytesMax ?? MESSAGE_BYTES_DEFAULT,
       onUnreachable: options.onUnreachable,
       onDial: options.onDial,
+      isAnonymous: options.isAnonymous,
       trace: options.trace ??
         (options.traceparent && createPropagatingTrace(options.traceparent)),
     }),
@@ -302,14 +323,16 @@ function createPropagatingTrace(
 
 /**
  * Returns a function that opens a gRPC connection with the current credentials.
+ * @internal
  */
-function createDial(options: {
+export function createDial(options: {
   getCredentials: () => CredentialSource;
   timeoutMs: number;
   messageBytesMax: number;
-  onUnreachable: ConnectOptions["onUnreachable"];
-  onDial: ConnectOptions["onDial"];
-  trace: Trace | undefined;
+  onUnreachable?: ConnectOptions["onUnreachable"];
+  onDial?: ConnectOptions["onDial"];
+  isAnonymous?: boolean | undefined;
+  trace?: Trace | undefined;
 }): ClientDial {
   return async (address, timeoutFactor = 1) => {
     options.onDial?.();
@@ -320,6 +343,7 @@ function createDial(options: {
           ...requireEndpoint(address),
           tls,
           getToken: () => credentials.getToken(),
+          identityFields: options.isAnonymous ? ANONYMOUS_FIELDS : undefined,
           clock: createClock(),
           scheduler: createScheduler(),
           connectTimeoutMs: Math.min(

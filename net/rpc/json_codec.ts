@@ -200,7 +200,7 @@ export class JsonCodec {
  */
 const LONG_NUMBER = /\d{16}/;
 /** Matches the paths of the methods whose requests contain credentials. */
-const SECRET_METHOD = /^\/proglog\.v1\.Access\/(Change|Recover)$/;
+const SECRET_METHOD = /^\/proglog\.v1\.Access\/(Change|Recover|LogIn|LogOut)$/;
 /** Matches standard and URL-safe base64, with or without padding. */
 const BASE64 = /^[A-Za-z0-9+/_-]*={0,2}$/;
 /** Maximum length of an input that an error message repeats. */

@@ -13,6 +13,11 @@ import {
   accessOperations,
 } from "./access_admin/access_operations.ts";
 import {
+  type SessionOperations,
+  sessionOperations,
+} from "./access_admin/session_operations.ts";
+import type { PasswordVerifier } from "./access/password_verifier.ts";
+import {
   type AdminOperations,
   adminOperations,
 } from "./admin/admin_operations.ts";
@@ -132,6 +137,8 @@ export interface ServiceOptions
   readonly process: AgentProcess;
   readonly scheduler: Scheduler;
   readonly liveReaders: LiveReaders;
+  /** The verifier of passwords. Without it, nobody can log in. */
+  readonly passwords?: PasswordVerifier | undefined;
   readonly observer?: CallObserver | undefined;
 }
 
@@ -156,6 +163,7 @@ export class Service {
   readonly queues: QueueOperations;
   readonly schedules: ScheduleOperations;
   readonly access: AccessOperations;
+  readonly sessions: SessionOperations;
   readonly admin: AdminOperations;
   readonly backups: BackupOperations;
   readonly cluster: ClusterOperations;
@@ -189,6 +197,7 @@ export class Service {
     this.queues = queueOperations(dispatcher);
     this.schedules = scheduleOperations(dispatcher);
     this.access = accessOperations(dispatcher);
+    this.sessions = sessionOperations(dispatcher, options);
     this.admin = adminOperations(dispatcher, options.process);
     this.backups = backupOperations(dispatcher, options.process);
     this.cluster = clusterOperations(dispatcher);

@@ -11,6 +11,7 @@
  * live reader raises the limits by one, as far as the file descriptor limit
  * allows.
  */
+import { toNetworkKey } from "../../core/address.ts";
 import {
   SubjectCounts,
   type TableCounts,
@@ -297,21 +298,4 @@ export class Admission<Connection> {
     }
     return busiest?.values().next().value;
   }
-}
-
-/**
- * Returns the key by which addresses are grouped: an IPv4 address, or the /64
- * prefix of an IPv6 address, since one site controls all of it.
- */
-export function toNetworkKey(address: string): string {
-  const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address)?.[1];
-  if (mapped !== undefined) return mapped;
-  if (!address.includes(":")) return address;
-  const [head = "", tail] = address.split("::");
-  const groups = head === "" ? [] : head.split(":");
-  if (tail !== undefined) {
-    const tailGroupCount = tail === "" ? 0 : tail.split(":").length;
-    while (groups.length < 8 - tailGroupCount) groups.push("0");
-  }
-  return groups.slice(0, 4).join(":");
 }

@@ -194,6 +194,8 @@ export interface AcceptorOptions {
    * with a token or a password.
    */
   readonly admitsAnonymous: () => boolean;
+  /** Whether the handshake asks for a client certificate. */
+  readonly requestsCertificate: boolean;
   readonly protocols: ProtocolTable;
   /** The protocol of every connection, or undefined if it is negotiated. */
   readonly fixedProtocol?: string | undefined;

@@ -10,6 +10,7 @@ import {
 import {
   ACCESS_COMMAND_BYTES_MAX,
   APPEND_TO_STREAM_BYTES_MAX,
+  LOGIN_BYTES_MAX,
 } from "../../../core/limits.ts";
 import type { Methods } from "../../protocol/grpc/types.ts";
 import type {
@@ -32,6 +33,7 @@ import {
   RECOVER_ACCESS,
 } from "../../rpc/access_messages.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
+import { Access } from "../../rpc/gen/proglog/v1/access_pb.ts";
 import { Admin } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import { Backups } from "../../rpc/gen/proglog/v1/backups_pb.ts";
 import { Consumers } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
@@ -160,6 +162,12 @@ export function apiMethods(service: Service): Methods {
     ...topicMethods(binder, service),
     ...groupMethods(binder, service),
     ...accessMethods(service),
+    binder.unary(Access.method.logIn, service.sessions.logIn, LOGIN_BYTES_MAX),
+    binder.unary(
+      Access.method.logOut,
+      service.sessions.logOut,
+      LOGIN_BYTES_MAX,
+    ),
   ]);
 }
 

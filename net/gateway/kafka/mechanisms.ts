@@ -15,9 +15,12 @@ import {
   parseClientFinal,
   parseClientFirst,
 } from "../../protocol/kafka/scram.ts";
-import type { Authenticator } from "../../service/access/authenticator.ts";
+import {
+  type Authenticator,
+  explainLoginFailure,
+} from "../../service/access/authenticator.ts";
 import type { Caller } from "../../service/types.ts";
-import type { PasswordVerifier } from "./password_verifier.ts";
+import type { PasswordVerifier } from "../../service/access/password_verifier.ts";
 
 /** The names of the supported mechanisms. */
 export const MECHANISMS: readonly string[] = ["PLAIN", ...SCRAM_MECHANISMS];
@@ -75,13 +78,13 @@ async function logInPlain(
   // A token cannot be guessed, so a valid one is never throttled.
   const known = tryToken(context, secret);
   if (known !== undefined) return known;
-  const staleError = await tryRefresh(context);
+  const staleError = await authenticator.tryRefresh();
   const added = tryToken(context, secret);
   if (added !== undefined) return added;
   const attempt = { address: peer.address, user, signal };
   return await passwords.checkText(attempt, secret)
-    .then((password) => authenticator.admitPassword(peer, password))
-    .catch((error) => Promise.reject(explainFailure(error, staleError)));
+    .then(({ password }) => authenticator.admitPassword(peer, password))
+    .catch((error) => Promise.reject(explainLoginFailure(error, staleError)));
 }
 
 async function challengeClient(
@@ -93,7 +96,7 @@ async function challengeClient(
   const first = parseClientFirst(message);
   checkAuthorizationId(first);
   // The challenge contains the salt, so a refresh after a failure would be too late.
-  const staleError = await tryRefresh(context);
+  const staleError = await authenticator?.tryRefresh();
   const password = passwords.find(first.user, mechanism);
   const challenge = createChallenge(first, password, randomUUID());
   const next: Step = async (message, signal) => {
@@ -101,7 +104,7 @@ async function challengeClient(
     const attempt = { address: peer.address, user: first.user, signal };
     const caller = await passwords.checkProof(attempt, password, proof)
       .then(() => authenticator?.admitPassword(peer, password) ?? peer)
-      .catch((error) => Promise.reject(explainFailure(error, staleError)));
+      .catch((error) => Promise.reject(explainLoginFailure(error, staleError)));
     const signature = hmac(mechanism, password.serverKey, proof.authMessage);
     return { reply: formatServerFinal(signature), caller };
   };
@@ -132,28 +135,4 @@ function tryToken(
     if (!isProglogError(error)) throw error;
     return undefined;
   }
-}
-
-/** Waits for the latest credentials. Returns the error if no leader confirms them. */
-async function tryRefresh(
-  { authenticator }: LoginContext,
-): Promise<ProglogError | undefined> {
-  try {
-    await authenticator?.refresh();
-    return undefined;
-  } catch (error) {
-    if (!isProglogError(error, "unavailable")) throw error;
-    return error;
-  }
-}
-
-/** Makes a failure retriable if the node may have missed a change to the user. */
-function explainFailure(
-  error: unknown,
-  staleError: ProglogError | undefined,
-): unknown {
-  if (staleError === undefined || !isProglogError(error, "unauthenticated")) {
-    return error;
-  }
-  return new ProglogError("unavailable", staleError.message, { cause: error });
 }

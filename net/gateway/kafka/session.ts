@@ -37,7 +37,7 @@ import type {
 import type { ConnectionInput } from "../../service/kafka/partitions/partition_blocks.ts";
 import type { Service } from "../../service/service.ts";
 import type { Call, Caller, IncomingCall } from "../../service/types.ts";
-import type { PasswordVerifier } from "./password_verifier.ts";
+import type { PasswordVerifier } from "../../service/access/password_verifier.ts";
 import type { ApiStats, RequestStats } from "./request_stats.ts";
 import type { KafkaCall, KafkaConnection, Route } from "./route.ts";
 import { SaslExchange } from "./sasl.ts";

@@ -23,6 +23,7 @@ import {
   SocketPump,
 } from "../../transport/socket_pump.ts";
 import { PROTOCOL_GRPC } from "../../transport/types.ts";
+import type { HeaderList } from "../http2/types.ts";
 import { GrpcClient } from "./grpc_client.ts";
 import { ClientConnection } from "./client_connection.ts";
 import { DeadlineQueue } from "./call_times.ts";
@@ -38,6 +39,8 @@ export interface DialOptions {
   readonly tls: DialMaterial | undefined;
   /** Returns the bearer token for a new request. */
   readonly getToken?: () => string | undefined;
+  /** The headers that identify the caller of every request. */
+  readonly identityFields?: HeaderList | undefined;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /**
@@ -113,6 +116,7 @@ export class GrpcLink {
       scheme: options.tls === undefined ? "http" : "https",
       trace: options.trace,
       getToken: options.getToken,
+      identityFields: options.identityFields,
     });
     this.#pump = new SocketPump({
       socket,

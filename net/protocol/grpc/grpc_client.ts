@@ -68,6 +68,7 @@ export class GrpcClient {
   readonly #trace: Trace | undefined;
   readonly #headerCache = new Map<string, HeaderList>();
   readonly #getToken: (() => string | undefined) | undefined;
+  readonly #identityFields: HeaderList;
   #token: string | undefined;
   /** The metadata that is sent with every request. */
   #commonFields: HeaderList = [];
@@ -81,8 +82,11 @@ export class GrpcClient {
     trace?: Trace | undefined;
     /** Returns the bearer token for a new request. */
     getToken?: (() => string | undefined) | undefined;
+    /** The headers that identify the caller of every request. */
+    identityFields?: HeaderList | undefined;
   }) {
     this.#getToken = options.getToken;
+    this.#identityFields = options.identityFields ?? [];
     this.#connection = options.connection;
     this.#clock = options.clock;
     this.#authority = options.authority;
@@ -279,6 +283,7 @@ export class GrpcClient {
       ...(this.#token === undefined
         ? []
         : [["authorization", `Bearer ${this.#token}`] as const]),
+      ...this.#identityFields,
       ...this.#commonFields,
     ];
     return this.#cacheHeaders(path, head);

@@ -11,7 +11,7 @@ import {
   type Token,
 } from "../../../core/cluster/access/types.ts";
 import type { Clock } from "../../../core/env.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { hashToken } from "../../token_hash.ts";
 import type { AccessAge } from "./access_age.ts";
 import { CredentialUsage, isExpiringKind } from "./credential_usage.ts";
@@ -22,6 +22,12 @@ import {
   TOKEN_ENDED,
   toPasswordCredential,
 } from "./credentials.ts";
+import {
+  checkSession,
+  isSessionToken,
+  openSession,
+  type Session,
+} from "./sessions.ts";
 import type { Caller } from "../types.ts";
 
 /** The number of usage rounds after which idle calls and connections are verified again. */
@@ -101,6 +107,17 @@ export class Authenticator {
     if (this.age.isInUse) await this.age.confirm();
   }
 
+  /** Like `refresh`, but returns the error if no leader confirms the credentials. */
+  async tryRefresh(): Promise<ProglogError | undefined> {
+    try {
+      await this.refresh();
+      return undefined;
+    } catch (error) {
+      if (!isProglogError(error, "unavailable")) throw error;
+      return error;
+    }
+  }
+
   /** Returns the caller of a connection that has a client certificate. */
   admitCertificate(peer: Claim, rules: RequiredRules): Caller {
     const credential = { kind: "certificate", id: peer.keyId ?? "" } as const;
@@ -108,9 +125,12 @@ export class Authenticator {
       this.#admitClient(peer, { subject: peer.subject, credential }, rules);
   }
 
-  /** Returns the caller that a token identifies. The state overrides the file. */
+  /** Returns the caller that a token or a session identifies. The state overrides the file. */
   admitToken(peer: Caller, token: string, rules: RequiredRules): Caller {
     const { replica, tokens, age } = this.#options;
+    if (isSessionToken(token)) {
+      return this.admitSession(peer, this.openSession(token), rules);
+    }
     const id = hashToken(token);
     const known = this.#findVerified(peer, id, rules);
     if (known !== undefined) return known;
@@ -127,6 +147,34 @@ export class Authenticator {
     return this.#admitClient(peer, { subject, credential }, rules);
   }
 
+  /** Returns the session of a token that proves a stored credential. It may have ended. */
+  openSession(token: string): Session {
+    const session = openSession(token, this.#options.replica.access);
+    if (session !== undefined) return session;
+    this.age.checkComplete();
+    throw rejectionError(
+      "The session is invalid, or its password or token was changed or removed",
+    );
+  }
+
+  /**
+   * Returns the caller of a session. It has the credential of the login, so the leader
+   * and the audit log treat it like any other use of that credential.
+   */
+  admitSession(peer: Caller, session: Session, rules: RequiredRules): Caller {
+    const { clock, replica } = this.#options;
+    const { subject, credential } = session;
+    const claim = { ...peer, subject, credential, connectionPeer: peer };
+    const verifyCredential = this.#createVerifier(claim, rules);
+    const verify = (): void => {
+      verifyCredential();
+      checkSession(session, { access: replica.access, nowMs: clock.wallMs() });
+      this.#nextExpiryMs = Math.min(this.#nextExpiryMs, session.untilMs);
+    };
+    verify();
+    return { ...claim, verify };
+  }
+
   /**
    * Returns the caller of a connection that has proved its knowledge of a password.
    * If the password was set again during the login, only `Caller.verify` fails: the
@@ -140,8 +188,8 @@ export class Authenticator {
     return { ...claim, verify: this.#createVerifier(claim, "current") };
   }
 
-  /** Returns the caller of a connection to a plaintext Kafka listener. */
-  createAnonymous(address: string): Caller {
+  /** Returns the anonymous subject, as the caller of a plaintext Kafka listener or console. */
+  createAnonymous(address: string): Claim {
     const credential = { kind: "anonymous", id: "" } as const;
     const claim: Claim = {
       subject: ANONYMOUS,
@@ -265,6 +313,21 @@ export class Authenticator {
     this.#nextExpiryMs = Math.min(this.#nextExpiryMs, stored.untilMs);
     return true;
   }
+}
+
+/**
+ * Makes a failed login retriable if the node may have missed a change to the user.
+ * `staleError` is the result of `Authenticator.tryRefresh`.
+ */
+export function explainLoginFailure(
+  error: unknown,
+  staleError: ProglogError | undefined,
+): unknown {
+  if (staleError === undefined || !isProglogError(error, "unauthenticated")) {
+    return error;
+  }
+  const { message, details } = staleError;
+  return new ProglogError("unavailable", message, { details, cause: error });
 }
 
 function rejectionError(reason: string): ProglogError {

@@ -15,6 +15,7 @@ import type {
   AccessPageRequest,
 } from "../../access_types.ts";
 import { toInfo } from "./entries.ts";
+import { isLogout } from "../access/sessions.ts";
 import { toTokenId } from "../access/credentials.ts";
 
 const PAGE_ENTRIES_MAX = 1_000;
@@ -48,6 +49,7 @@ export function listPage(
     if (kinds.length > 0 && !kinds.includes(kind)) continue;
     const after = kind === start.kind ? start.position : "";
     for (const [entry, position] of select(view, { ...request, kind, after })) {
+      if (isLogout(entry)) continue;
       if (entries.length === countMax) {
         const nextPage = Buffer.from(last).toString("base64url");
         return { entries, nextPage, ...state };

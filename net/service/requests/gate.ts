@@ -3,6 +3,7 @@
  * another cluster or arrive after their deadline.
  */
 import {
+  ANONYMOUS_ORIGIN,
   CLUSTER_ID,
   CREDENTIAL,
   FORWARDED,
@@ -60,6 +61,8 @@ const REPAIR_PATHS: ReadonlySet<string> = new Set([
   "/proglog.v1.Admin/Trim",
   "/proglog.v1.TopicRecords/Trim",
 ]);
+/** The request that has its credential in its body, and therefore needs no other. */
+const LOGIN_PATH = "/proglog.v1.Access/LogIn";
 const NODE_CREDENTIAL: Credential = { kind: "node", id: "" };
 
 /** The parts of a call that identify its client. */
@@ -151,8 +154,15 @@ export class Gate {
     const { authenticator, clock } = this.#options;
     const { peer } = call;
     if (peer.role === "client") {
+      if (call.path === LOGIN_PATH) return undefined;
       if (authenticator) return authenticateClient(call, authenticator);
       if (peer.subject !== undefined) return undefined;
+    }
+    if (authenticator && call.header(FORWARDED) === ANONYMOUS_ORIGIN) {
+      return authenticator.admit(
+        authenticator.createAnonymous(peer.address),
+        getRequiredRules(call),
+      );
     }
     this.#lateCalls.check(call, clock.monotonicMs());
     if (call.header(FORWARDED) !== undefined) {

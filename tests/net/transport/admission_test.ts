@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import {
   Admission,
   admissionLimits,
-  toNetworkKey,
 } from "../../../net/transport/admission.ts";
+import { toNetworkKey } from "../../../core/address.ts";
 
 const LIMITS = { pendingMax: 4, admittedMax: 6, reservedPeerSlots: 2 };
 

@@ -20,10 +20,10 @@ export const SASL_MUTANTS: readonly Mutant[] = [
     replace: "false",
   }),
   killedBy(
-    "tests/net/gateway/kafka/login_throttle_test.ts",
+    "tests/net/service/access/login_throttle_test.ts",
     "verify_guesses_in_parallel",
     {
-      file: "net/gateway/kafka/login_throttle.ts",
+      file: "net/service/access/login_throttle.ts",
       find: " else await waitForTurn(source, attempt);",
       replace: "",
     },

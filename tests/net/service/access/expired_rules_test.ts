@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 import { encodeAccessCommand } from "../../../../core/cluster/access/access_state.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { startMechanism } from "../../../../net/gateway/kafka/mechanisms.ts";
-import { PasswordVerifier } from "../../../../net/gateway/kafka/password_verifier.ts";
+import { PasswordVerifier } from "../../../../net/service/access/password_verifier.ts";
 import { derivePassword } from "../../../../net/passwords.ts";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Admin } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";

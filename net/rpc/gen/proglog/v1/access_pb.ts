@@ -14,7 +14,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file proglog/v1/access.proto.
  */
 export const file_proglog_v1_access: GenFile = /*@__PURE__*/
-  fileDesc("Chdwcm9nbG9nL3YxL2FjY2Vzcy5wcm90bxIKcHJvZ2xvZy52MSK3BAoLQWNjZXNzRW50cnkSDAoEa2luZBgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEg0KBXN0YXRlGAMgASgJEhQKDGlzX3JlY3JlYXRlZBgEIAEoCBISCgpjcmVhdGVkX2J5GAUgASgJEhIKCmNyZWF0ZWRfbXMYBiABKAQSCgoCaWQYByABKAkSDAoEaGFzaBgIIAEoCRIOCgZzZWNyZXQYCSABKAkSFQoIdW50aWxfbXMYCiABKARIAIgBARISCgppc19yZXZva2VkGAsgASgIEhEKCW1lY2hhbmlzbRgMIAEoCRISCgppdGVyYXRpb25zGA0gASgNEgwKBHNhbHQYDiABKAwSEgoKc3RvcmVkX2tleRgPIAEoDBISCgpzZXJ2ZXJfa2V5GBAgASgMEg4KBmtleV9pZBgRIAEoCRIMCgRuYW1lGBIgASgJEgwKBHJvbGUYEyABKAkSLgoJcHJpbmNpcGFsGBQgASgLMhsucHJvZ2xvZy52MS5BY2Nlc3NQcmluY2lwYWwSLAoIcmVzb3VyY2UYFSABKAsyGi5wcm9nbG9nLnYxLkFjY2Vzc1Jlc291cmNlEg4KBmFjdGlvbhgWIAEoCRIOCgZlZmZlY3QYFyABKAkSDQoFbGltaXQYGCABKAkSEAoDbWF4GBkgASgBSAGIAQESGQoMbGFzdF91c2VkX21zGBogASgESAKIAQFCCwoJX3VudGlsX21zQgYKBF9tYXhCDwoNX2xhc3RfdXNlZF9tcyItCg9BY2Nlc3NQcmluY2lwYWwSDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJIpwBCg5BY2Nlc3NSZXNvdXJjZRIMCgRraW5kGAEgASgJEgwKBG5hbWUYAiABKAkSEQoJaXNfcHJlZml4GAMgASgIEi8KA2xvZxgEIAEoCzIiLnByb2dsb2cudjEuQWNjZXNzUmVzb3VyY2UuUGF0dGVybhoqCgdQYXR0ZXJuEgwKBG5hbWUYASABKAkSEQoJaXNfcHJlZml4GAIgASgIInUKEUxpc3RBY2Nlc3NSZXF1ZXN0Eg0KBWtpbmRzGAEgAygJEg8KB3N1YmplY3QYAiABKAkSDAoEcm9sZRgDIAEoCRIMCgRwYWdlGAQgASgJEg0KBWxpbWl0GAUgASgNEhUKDWluY2x1ZGVfbm90ZXMYBiABKAgiigEKEkxpc3RBY2Nlc3NSZXNwb25zZRIoCgdlbnRyaWVzGAEgAygLMhcucHJvZ2xvZy52MS5BY2Nlc3NFbnRyeRIRCgluZXh0X3BhZ2UYAiABKAkSEAoIcmV2aXNpb24YAyABKAQSFgoOaXNfZ3JhbnRzX29ubHkYBCABKAgSDQoFbm90ZXMYBSADKAki+QEKE0NoYW5nZUFjY2Vzc1JlcXVlc3QSNwoHY2hhbmdlcxgBIAMoCzImLnByb2dsb2cudjEuQ2hhbmdlQWNjZXNzUmVxdWVzdC5DaGFuZ2USDwoHZHJ5X3J1bhgCIAEoCBINCgVmb3JjZRgDIAEoCBIcCg9leHBlY3RfcmV2aXNpb24YBCABKARIAIgBARISCgpyZXF1ZXN0X2lkGAUgASgJGkMKBkNoYW5nZRIRCglvcGVyYXRpb24YASABKAkSJgoFZW50cnkYAiABKAsyFy5wcm9nbG9nLnYxLkFjY2Vzc0VudHJ5QhIKEF9leHBlY3RfcmV2aXNpb24ihQIKFENoYW5nZUFjY2Vzc1Jlc3BvbnNlEjgKB3Jlc3VsdHMYASADKAsyJy5wcm9nbG9nLnYxLkNoYW5nZUFjY2Vzc1Jlc3BvbnNlLlJlc3VsdBIQCghyZXZpc2lvbhgCIAEoBBITCgt1bmNvbmZpcm1lZBgDIAMoCRInCgZpc3N1ZWQYBCADKAsyFy5wcm9nbG9nLnYxLkFjY2Vzc0VudHJ5EhEKCWR1cGxpY2F0ZRgFIAEoCBINCgVub3RlcxgGIAMoCRpBCgZSZXN1bHQSDwoHb3V0Y29tZRgBIAEoCRImCgVlbnRyeRgCIAEoCzIXLnByb2dsb2cudjEuQWNjZXNzRW50cnkiewoURXhwbGFpbkFjY2Vzc1JlcXVlc3QSDwoHc3ViamVjdBgBIAEoCRIsCghyZXNvdXJjZRgCIAEoCzIaLnByb2dsb2cudjEuQWNjZXNzUmVzb3VyY2USDgoGYWN0aW9uGAMgASgJEhQKDGxpc3RfaG9sZGVycxgEIAEoCCKVAgoVRXhwbGFpbkFjY2Vzc1Jlc3BvbnNlEg8KB3N1YmplY3QYASABKAkSEgoKaXNfYWxsb3dlZBgCIAEoCBIOCgZyZWFzb24YAyABKAkSJgoFZ3JhbnQYBCABKAsyFy5wcm9nbG9nLnYxLkFjY2Vzc0VudHJ5EjkKB2hvbGRlcnMYBSADKAsyKC5wcm9nbG9nLnYxLkV4cGxhaW5BY2Nlc3NSZXNwb25zZS5Ib2xkZXISFAoMaXNfdHJ1bmNhdGVkGAYgASgIGk4KBkhvbGRlchIPCgdzdWJqZWN0GAEgASgJEg8KB2FjdGlvbnMYAiADKAkSEgoKaXNfYWxsb3dlZBgDIAEoCBIOCgZyZWFzb24YBCABKAkiZQoUUmVjb3ZlckFjY2Vzc1JlcXVlc3QSDwoHc3ViamVjdBgBIAEoCRIrCgpjcmVkZW50aWFsGAIgASgLMhcucHJvZ2xvZy52MS5BY2Nlc3NFbnRyeRIPCgdkcnlfcnVuGAMgASgIMrsCCgZBY2Nlc3MSRQoETGlzdBIdLnByb2dsb2cudjEuTGlzdEFjY2Vzc1JlcXVlc3QaHi5wcm9nbG9nLnYxLkxpc3RBY2Nlc3NSZXNwb25zZRJLCgZDaGFuZ2USHy5wcm9nbG9nLnYxLkNoYW5nZUFjY2Vzc1JlcXVlc3QaIC5wcm9nbG9nLnYxLkNoYW5nZUFjY2Vzc1Jlc3BvbnNlEk4KB0V4cGxhaW4SIC5wcm9nbG9nLnYxLkV4cGxhaW5BY2Nlc3NSZXF1ZXN0GiEucHJvZ2xvZy52MS5FeHBsYWluQWNjZXNzUmVzcG9uc2USTQoHUmVjb3ZlchIgLnByb2dsb2cudjEuUmVjb3ZlckFjY2Vzc1JlcXVlc3QaIC5wcm9nbG9nLnYxLkNoYW5nZUFjY2Vzc1Jlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw");
+  fileDesc("Chdwcm9nbG9nL3YxL2FjY2Vzcy5wcm90bxIKcHJvZ2xvZy52MSK3BAoLQWNjZXNzRW50cnkSDAoEa2luZBgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEg0KBXN0YXRlGAMgASgJEhQKDGlzX3JlY3JlYXRlZBgEIAEoCBISCgpjcmVhdGVkX2J5GAUgASgJEhIKCmNyZWF0ZWRfbXMYBiABKAQSCgoCaWQYByABKAkSDAoEaGFzaBgIIAEoCRIOCgZzZWNyZXQYCSABKAkSFQoIdW50aWxfbXMYCiABKARIAIgBARISCgppc19yZXZva2VkGAsgASgIEhEKCW1lY2hhbmlzbRgMIAEoCRISCgppdGVyYXRpb25zGA0gASgNEgwKBHNhbHQYDiABKAwSEgoKc3RvcmVkX2tleRgPIAEoDBISCgpzZXJ2ZXJfa2V5GBAgASgMEg4KBmtleV9pZBgRIAEoCRIMCgRuYW1lGBIgASgJEgwKBHJvbGUYEyABKAkSLgoJcHJpbmNpcGFsGBQgASgLMhsucHJvZ2xvZy52MS5BY2Nlc3NQcmluY2lwYWwSLAoIcmVzb3VyY2UYFSABKAsyGi5wcm9nbG9nLnYxLkFjY2Vzc1Jlc291cmNlEg4KBmFjdGlvbhgWIAEoCRIOCgZlZmZlY3QYFyABKAkSDQoFbGltaXQYGCABKAkSEAoDbWF4GBkgASgBSAGIAQESGQoMbGFzdF91c2VkX21zGBogASgESAKIAQFCCwoJX3VudGlsX21zQgYKBF9tYXhCDwoNX2xhc3RfdXNlZF9tcyItCg9BY2Nlc3NQcmluY2lwYWwSDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJIpwBCg5BY2Nlc3NSZXNvdXJjZRIMCgRraW5kGAEgASgJEgwKBG5hbWUYAiABKAkSEQoJaXNfcHJlZml4GAMgASgIEi8KA2xvZxgEIAEoCzIiLnByb2dsb2cudjEuQWNjZXNzUmVzb3VyY2UuUGF0dGVybhoqCgdQYXR0ZXJuEgwKBG5hbWUYASABKAkSEQoJaXNfcHJlZml4GAIgASgIInUKEUxpc3RBY2Nlc3NSZXF1ZXN0Eg0KBWtpbmRzGAEgAygJEg8KB3N1YmplY3QYAiABKAkSDAoEcm9sZRgDIAEoCRIMCgRwYWdlGAQgASgJEg0KBWxpbWl0GAUgASgNEhUKDWluY2x1ZGVfbm90ZXMYBiABKAgiigEKEkxpc3RBY2Nlc3NSZXNwb25zZRIoCgdlbnRyaWVzGAEgAygLMhcucHJvZ2xvZy52MS5BY2Nlc3NFbnRyeRIRCgluZXh0X3BhZ2UYAiABKAkSEAoIcmV2aXNpb24YAyABKAQSFgoOaXNfZ3JhbnRzX29ubHkYBCABKAgSDQoFbm90ZXMYBSADKAki+QEKE0NoYW5nZUFjY2Vzc1JlcXVlc3QSNwoHY2hhbmdlcxgBIAMoCzImLnByb2dsb2cudjEuQ2hhbmdlQWNjZXNzUmVxdWVzdC5DaGFuZ2USDwoHZHJ5X3J1bhgCIAEoCBINCgVmb3JjZRgDIAEoCBIcCg9leHBlY3RfcmV2aXNpb24YBCABKARIAIgBARISCgpyZXF1ZXN0X2lkGAUgASgJGkMKBkNoYW5nZRIRCglvcGVyYXRpb24YASABKAkSJgoFZW50cnkYAiABKAsyFy5wcm9nbG9nLnYxLkFjY2Vzc0VudHJ5QhIKEF9leHBlY3RfcmV2aXNpb24ihQIKFENoYW5nZUFjY2Vzc1Jlc3BvbnNlEjgKB3Jlc3VsdHMYASADKAsyJy5wcm9nbG9nLnYxLkNoYW5nZUFjY2Vzc1Jlc3BvbnNlLlJlc3VsdBIQCghyZXZpc2lvbhgCIAEoBBITCgt1bmNvbmZpcm1lZBgDIAMoCRInCgZpc3N1ZWQYBCADKAsyFy5wcm9nbG9nLnYxLkFjY2Vzc0VudHJ5EhEKCWR1cGxpY2F0ZRgFIAEoCBINCgVub3RlcxgGIAMoCRpBCgZSZXN1bHQSDwoHb3V0Y29tZRgBIAEoCRImCgVlbnRyeRgCIAEoCzIXLnByb2dsb2cudjEuQWNjZXNzRW50cnkiewoURXhwbGFpbkFjY2Vzc1JlcXVlc3QSDwoHc3ViamVjdBgBIAEoCRIsCghyZXNvdXJjZRgCIAEoCzIaLnByb2dsb2cudjEuQWNjZXNzUmVzb3VyY2USDgoGYWN0aW9uGAMgASgJEhQKDGxpc3RfaG9sZGVycxgEIAEoCCKVAgoVRXhwbGFpbkFjY2Vzc1Jlc3BvbnNlEg8KB3N1YmplY3QYASABKAkSEgoKaXNfYWxsb3dlZBgCIAEoCBIOCgZyZWFzb24YAyABKAkSJgoFZ3JhbnQYBCABKAsyFy5wcm9nbG9nLnYxLkFjY2Vzc0VudHJ5EjkKB2hvbGRlcnMYBSADKAsyKC5wcm9nbG9nLnYxLkV4cGxhaW5BY2Nlc3NSZXNwb25zZS5Ib2xkZXISFAoMaXNfdHJ1bmNhdGVkGAYgASgIGk4KBkhvbGRlchIPCgdzdWJqZWN0GAEgASgJEg8KB2FjdGlvbnMYAiADKAkSEgoKaXNfYWxsb3dlZBgDIAEoCBIOCgZyZWFzb24YBCABKAkiZQoUUmVjb3ZlckFjY2Vzc1JlcXVlc3QSDwoHc3ViamVjdBgBIAEoCRIrCgpjcmVkZW50aWFsGAIgASgLMhcucHJvZ2xvZy52MS5BY2Nlc3NFbnRyeRIPCgdkcnlfcnVuGAMgASgIIi8KDExvZ0luUmVxdWVzdBIPCgdzdWJqZWN0GAEgASgJEg4KBnNlY3JldBgCIAEoCSJDCg1Mb2dJblJlc3BvbnNlEg8KB3N1YmplY3QYASABKAkSDwoHc2Vzc2lvbhgCIAEoCRIQCgh1bnRpbF9tcxgDIAEoBCIgCg1Mb2dPdXRSZXF1ZXN0Eg8KB3Nlc3Npb24YASABKAkiJQoOTG9nT3V0UmVzcG9uc2USEwoLdW5jb25maXJtZWQYASADKAkyugMKBkFjY2VzcxJFCgRMaXN0Eh0ucHJvZ2xvZy52MS5MaXN0QWNjZXNzUmVxdWVzdBoeLnByb2dsb2cudjEuTGlzdEFjY2Vzc1Jlc3BvbnNlEksKBkNoYW5nZRIfLnByb2dsb2cudjEuQ2hhbmdlQWNjZXNzUmVxdWVzdBogLnByb2dsb2cudjEuQ2hhbmdlQWNjZXNzUmVzcG9uc2USTgoHRXhwbGFpbhIgLnByb2dsb2cudjEuRXhwbGFpbkFjY2Vzc1JlcXVlc3QaIS5wcm9nbG9nLnYxLkV4cGxhaW5BY2Nlc3NSZXNwb25zZRJNCgdSZWNvdmVyEiAucHJvZ2xvZy52MS5SZWNvdmVyQWNjZXNzUmVxdWVzdBogLnByb2dsb2cudjEuQ2hhbmdlQWNjZXNzUmVzcG9uc2USPAoFTG9nSW4SGC5wcm9nbG9nLnYxLkxvZ0luUmVxdWVzdBoZLnByb2dsb2cudjEuTG9nSW5SZXNwb25zZRI/CgZMb2dPdXQSGS5wcm9nbG9nLnYxLkxvZ091dFJlcXVlc3QaGi5wcm9nbG9nLnYxLkxvZ091dFJlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw");
 
 /**
  * A row of the access state. Each kind uses some of the fields, of which those in brackets
@@ -724,6 +724,100 @@ export const RecoverAccessRequestSchema: GenMessage<RecoverAccessRequest> = /*@_
   messageDesc(file_proglog_v1_access, 9);
 
 /**
+ * @generated from message proglog.v1.LogInRequest
+ */
+export type LogInRequest = Message<"proglog.v1.LogInRequest"> & {
+  /**
+   * The name of the user. With a token or a session, it may be empty.
+   *
+   * @generated from field: string subject = 1;
+   */
+  subject: string;
+
+  /**
+   * A password, a token or a session.
+   *
+   * @generated from field: string secret = 2;
+   */
+  secret: string;
+};
+
+/**
+ * Describes the message proglog.v1.LogInRequest.
+ * Use `create(LogInRequestSchema)` to create a new message.
+ */
+export const LogInRequestSchema: GenMessage<LogInRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_access, 10);
+
+/**
+ * @generated from message proglog.v1.LogInResponse
+ */
+export type LogInResponse = Message<"proglog.v1.LogInResponse"> & {
+  /**
+   * @generated from field: string subject = 1;
+   */
+  subject: string;
+
+  /**
+   * The bearer token. It expires after an hour, and no renewal lasts beyond 12 hours after
+   * the login.
+   *
+   * @generated from field: string session = 2;
+   */
+  session: string;
+
+  /**
+   * The expiry, in milliseconds since the epoch.
+   *
+   * @generated from field: uint64 until_ms = 3;
+   */
+  untilMs: bigint;
+};
+
+/**
+ * Describes the message proglog.v1.LogInResponse.
+ * Use `create(LogInResponseSchema)` to create a new message.
+ */
+export const LogInResponseSchema: GenMessage<LogInResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_access, 11);
+
+/**
+ * @generated from message proglog.v1.LogOutRequest
+ */
+export type LogOutRequest = Message<"proglog.v1.LogOutRequest"> & {
+  /**
+   * @generated from field: string session = 1;
+   */
+  session: string;
+};
+
+/**
+ * Describes the message proglog.v1.LogOutRequest.
+ * Use `create(LogOutRequestSchema)` to create a new message.
+ */
+export const LogOutRequestSchema: GenMessage<LogOutRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_access, 12);
+
+/**
+ * @generated from message proglog.v1.LogOutResponse
+ */
+export type LogOutResponse = Message<"proglog.v1.LogOutResponse"> & {
+  /**
+   * The names of the members that have not confirmed the logout.
+   *
+   * @generated from field: repeated string unconfirmed = 1;
+   */
+  unconfirmed: string[];
+};
+
+/**
+ * Describes the message proglog.v1.LogOutResponse.
+ * Use `create(LogOutResponseSchema)` to create a new message.
+ */
+export const LogOutResponseSchema: GenMessage<LogOutResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_access, 13);
+
+/**
  * @generated from service proglog.v1.Access
  */
 export const Access: GenService<{
@@ -771,6 +865,29 @@ export const Access: GenService<{
     methodKind: "unary";
     input: typeof RecoverAccessRequestSchema;
     output: typeof ChangeAccessResponseSchema;
+  },
+  /**
+   * Exchanges a password or a stored token for a session, or renews a session. A session is a
+   * bearer token with the access of its user, which also ends with that password or token. The
+   * call needs no other credential, stores nothing, and works without a leader. Failures are
+   * throttled. Every node must run version 0.9.0 or later.
+   *
+   * @generated from rpc proglog.v1.Access.LogIn
+   */
+  logIn: {
+    methodKind: "unary";
+    input: typeof LogInRequestSchema;
+    output: typeof LogInResponseSchema;
+  },
+  /**
+   * Ends a session of the caller and all its renewals, on every node.
+   *
+   * @generated from rpc proglog.v1.Access.LogOut
+   */
+  logOut: {
+    methodKind: "unary";
+    input: typeof LogOutRequestSchema;
+    output: typeof LogOutResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_access, 0);

@@ -13,7 +13,7 @@ import { fetchRoutes } from "../../../../../net/gateway/kafka/fetch.ts";
 import { membershipRoutes } from "../../../../../net/gateway/kafka/membership.ts";
 import { offsetRoutes } from "../../../../../net/gateway/kafka/offsets.ts";
 import { partitionOffsetRoutes } from "../../../../../net/gateway/kafka/partition_offsets.ts";
-import { PasswordVerifier } from "../../../../../net/gateway/kafka/password_verifier.ts";
+import { PasswordVerifier } from "../../../../../net/service/access/password_verifier.ts";
 import { produceRoutes } from "../../../../../net/gateway/kafka/produce.ts";
 import { RequestStats } from "../../../../../net/gateway/kafka/request_stats.ts";
 import { KafkaServer } from "../../../../../net/gateway/kafka/server.ts";

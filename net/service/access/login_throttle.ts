@@ -8,7 +8,7 @@ import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { FairQueue } from "../../../core/collections/fair_queue.ts";
 import { sleep } from "../../../core/timing/time.ts";
-import { toNetworkKey } from "../../transport/admission.ts";
+import { toNetworkKey } from "../../../core/address.ts";
 
 /** The minimum duration of a failed attempt. It also hides the time of hashing. */
 const FAILURE_DURATION_MS = 100;

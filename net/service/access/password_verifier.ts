@@ -1,6 +1,6 @@
 /**
- * Verifies the passwords of SASL logins. A name without a password gets a decoy
- * credential, so its login takes the same steps and fails with the same error.
+ * Verifies the passwords of logins, in every protocol. A name without a password gets
+ * a decoy credential, so its login takes the same steps and fails with the same error.
  */
 import type {
   AccessView,
@@ -9,15 +9,14 @@ import type {
 import { ProglogError } from "../../../core/errors.ts";
 import { normalizeName, quoteName } from "../../../core/names.ts";
 import {
+  findClientKey,
   hmac,
   ITERATIONS_MIN,
   SCRAM_MECHANISMS,
   type ScramMechanism,
   toSalt,
-  verifyPassword,
   verifyProof,
 } from "../../passwords.ts";
-import type { ClientProof } from "../../protocol/kafka/scram.ts";
 import {
   type LoginAttempt,
   LoginThrottle,
@@ -40,6 +39,12 @@ export interface PasswordVerifierOptions extends LoginThrottleOptions {
    * same on all nodes and after a restart, so the secret must be too.
    */
   readonly getDecoyKey: () => Uint8Array;
+}
+
+/** A stored credential, and the ClientKey of RFC 5802 that proves its password. */
+export interface PasswordMatch {
+  readonly password: Password;
+  readonly clientKey: Uint8Array;
 }
 
 /** The password checks of all connections of a node. */
@@ -84,7 +89,10 @@ export class PasswordVerifier {
   async checkProof(
     attempt: LoginAttempt,
     password: Password,
-    { proof, authMessage }: ClientProof,
+    { proof, authMessage }: {
+      readonly proof: Uint8Array;
+      readonly authMessage: string;
+    },
   ): Promise<void> {
     const verify = (): boolean => verifyProof(proof, authMessage, password);
     if (await this.#throttle.run(attempt, verify)) return;
@@ -94,15 +102,16 @@ export class PasswordVerifier {
     );
   }
 
-  /** Returns the credential that a PLAIN password matches. Rejects like `checkProof`. */
-  async checkText(attempt: LoginAttempt, text: string): Promise<Password> {
-    let match: Password | undefined;
+  /** Returns the credential that a password matches. Rejects like `checkProof`. */
+  async checkText(attempt: LoginAttempt, text: string): Promise<PasswordMatch> {
+    let match: PasswordMatch | undefined;
     await this.#throttle.run(attempt, async () => {
       if (this.#options.getAccess().count("password") === 0) return false;
       for (const mechanism of SCRAM_MECHANISMS) {
         const password = this.find(attempt.user, mechanism);
-        if (!await this.#hash(text, password)) continue;
-        match = password;
+        const clientKey = await this.#hash(text, password);
+        if (clientKey === undefined) continue;
+        match = { password, clientKey };
         return true;
       }
       return false;
@@ -117,10 +126,10 @@ export class PasswordVerifier {
   }
 
   /** Hashes one password at a time, because the disk uses the same thread pool. */
-  #hash(text: string, password: Password): Promise<boolean> {
+  #hash(text: string, password: Password): Promise<Uint8Array | undefined> {
     if (this.#queuedHashCount >= QUEUED_HASHES_MAX) throw tooManyLoginsError();
     this.#queuedHashCount += 1;
-    const verify = (): Promise<boolean> => verifyPassword(text, password);
+    const verify = () => findClientKey(text, password);
     const result = this.#lastHash.then(verify, verify).finally(() =>
       this.#queuedHashCount -= 1
     );

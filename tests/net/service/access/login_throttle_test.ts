@@ -1,8 +1,8 @@
 /** Tests the rate limit on failed logins, and the bounds on password hashing. */
 import assert from "node:assert/strict";
 import { AccessState } from "../../../../core/cluster/access/access_state.ts";
-import { LoginThrottle } from "../../../../net/gateway/kafka/login_throttle.ts";
-import { PasswordVerifier } from "../../../../net/gateway/kafka/password_verifier.ts";
+import { LoginThrottle } from "../../../../net/service/access/login_throttle.ts";
+import { PasswordVerifier } from "../../../../net/service/access/password_verifier.ts";
 import { derivePassword, saltPassword } from "../../../../net/passwords.ts";
 import { threadCpuMs } from "../../../support/thread_cpu.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";

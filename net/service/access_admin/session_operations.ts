@@ -1,0 +1,211 @@
+/** The operations that start, renew and end a session. See access/sessions.ts. */
+import { encodeAccessCommand } from "../../../core/cluster/access/access_state.ts";
+import { EXPIRED_TOKEN_KEPT_MS } from "../../../core/cluster/access/changes.ts";
+import type { AccessView, Token } from "../../../core/cluster/access/types.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { normalizeName, quoteName } from "../../../core/names.ts";
+import {
+  Access,
+  type LogInRequest,
+  type LogInResponse,
+  type LogOutRequest,
+  type LogOutResponse,
+} from "../../rpc/gen/proglog/v1/access_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import { hashToken } from "../../token_hash.ts";
+import {
+  type Authenticator,
+  explainLoginFailure,
+} from "../access/authenticator.ts";
+import { ANY_LOG, checkCredential } from "../access/guard.ts";
+import type { PasswordVerifier } from "../access/password_verifier.ts";
+import {
+  formatSession,
+  isLogout,
+  isSessionToken,
+  type Login,
+  renewSession,
+  type Session,
+  startSession,
+  toLogoutEntry,
+} from "../access/sessions.ts";
+import { findUnconfirmedMembers } from "../admin/access_confirmations.ts";
+import type { Node } from "../node.ts";
+import {
+  always,
+  type ApiOperation,
+  type Dispatcher,
+} from "../requests/dispatcher.ts";
+import { executeChange } from "../requests/level_raise.ts";
+import type { Call } from "../types.ts";
+
+/** Maximum number of logouts that the cluster stores for one user. */
+export const LOGOUTS_MAX = 200;
+
+/** The operations on sessions. See access.proto. */
+export interface SessionOperations {
+  readonly logIn: ApiOperation<LogInRequest, LogInResponse>;
+  readonly logOut: ApiOperation<LogOutRequest, LogOutResponse>;
+}
+
+/** The parts of a node that verify a login. */
+interface Verifiers {
+  readonly authenticator: Authenticator;
+  readonly passwords: PasswordVerifier;
+}
+
+/** A node with access control, and a call to it. */
+interface Context extends Verifiers {
+  readonly node: Node;
+  readonly call: Call;
+}
+
+/** Returns the operations on sessions. They fail on a node without both verifiers. */
+export function sessionOperations(
+  dispatcher: Dispatcher,
+  { authenticator, passwords }: {
+    readonly [Name in keyof Verifiers]?: Verifiers[Name] | undefined;
+  },
+): SessionOperations {
+  const createContext = (call: Call): Context => {
+    if (authenticator && passwords) {
+      return { node: dispatcher.node, call, authenticator, passwords };
+    }
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot use a session: the agent runs with --insecure, which has no access control",
+    );
+  };
+  return {
+    logIn: dispatcher.unary<Plain<LogInRequest>, Fields<LogInResponse>>({
+      method: Access.method.logIn,
+      isUnlimited: true,
+      isAudited: ({ secret }) => !isSessionToken(secret),
+      // The name of a failed login may be a mistyped secret.
+      toAuditLines: (_, response) => [{ user: response?.subject }],
+    }, (call, request) => logIn(createContext(call), request)),
+    logOut: dispatcher.onLeader<Plain<LogOutRequest>, Fields<LogOutResponse>>({
+      method: Access.method.logOut,
+      authorize: ({ peer }) => {
+        checkCredential(peer);
+        return ANY_LOG;
+      },
+      isRepeatable: "yes",
+      isUnlimited: true,
+      // The caller gets the response although its session has ended.
+      isAppend: true,
+      isAudited: always,
+      toAuditLines: () => [{}],
+      execute: (_, call, { session }) => logOut(createContext(call), session),
+    }),
+  };
+}
+
+/**
+ * Logs in by the latest rules. Without a leader it uses the node's last ones, so that an
+ * operator can diagnose an outage. Each later call requires rules of the usual age.
+ */
+async function logIn(
+  context: Context,
+  request: Plain<LogInRequest>,
+): Promise<Fields<LogInResponse>> {
+  const { authenticator, call } = context;
+  const staleError = await authenticator.tryRefresh();
+  try {
+    const session = await findSession(context, request);
+    authenticator.admitSession(call.peer, session, "last");
+    const { subject, untilMs } = session;
+    if (request.subject !== "" && normalizeName(request.subject) !== subject) {
+      throw new ProglogError(
+        "unauthenticated",
+        `Cannot log in with this name: the token belongs to ${
+          quoteName(subject)
+        }`,
+      );
+    }
+    return { subject, session: formatSession(session), untilMs };
+  } catch (error) {
+    throw explainLoginFailure(error, staleError);
+  }
+}
+
+async function findSession(
+  context: Context,
+  request: Plain<LogInRequest>,
+): Promise<Session> {
+  const { authenticator, call, node: { raftGroup: { clock } } } = context;
+  if (!isSessionToken(request.secret)) {
+    const login = await findLogin(context, request);
+    return startSession(login, Math.floor(clock.wallMs()));
+  }
+  const session = authenticator.openSession(request.secret);
+  authenticator.admitSession(call.peer, session, "last");
+  return renewSession(session, Math.floor(clock.wallMs()));
+}
+
+async function findLogin(
+  { node, call, authenticator, passwords }: Context,
+  { subject: user, secret }: Plain<LogInRequest>,
+): Promise<Login> {
+  // A token cannot be guessed, so a known one is never throttled. A pasted one may have spaces.
+  const token = secret.trim();
+  const hash = hashToken(token);
+  const stored = node.raftGroup.replica.access.findToken(hash);
+  if (stored) return { stored, secret: new TextEncoder().encode(token) };
+  if (authenticator.fileTokens?.findSubjectByHash(hash) !== undefined) {
+    throw new ProglogError(
+      "unauthenticated",
+      "Cannot log in with a token from a node's file: create one with `proglog users token create`",
+    );
+  }
+  const attempt = { address: call.peer.address, user, signal: call.signal };
+  const { password, clientKey } = await passwords.checkText(attempt, secret);
+  return { stored: password, secret: clientKey };
+}
+
+async function logOut(
+  { node, call, authenticator }: Context,
+  token: string,
+): Promise<Fields<LogOutResponse>> {
+  const { replica, clock } = node.raftGroup;
+  const session = authenticator.openSession(token);
+  if (session.subject !== call.peer.subject) {
+    throw new ProglogError(
+      "permission_denied",
+      "Cannot log out: the session belongs to another user",
+    );
+  }
+  while (replica.access.findToken(session.logoutHash) === undefined) {
+    const nowMs = Math.floor(clock.wallMs());
+    const entry = toLogoutEntry(session, nowMs);
+    checkLogoutCount(replica.access, { entry, nowMs });
+    const { revision } = replica.access;
+    const changes = [{ operation: "put", entry } as const];
+    try {
+      const command = encodeAccessCommand({ revision, changes });
+      await executeChange({ replica, call }, command);
+      break;
+    } catch (error) {
+      const isOutdated = isProglogError(error, "conflict") &&
+        replica.access.revision !== revision;
+      if (!isOutdated) throw error;
+    }
+  }
+  return { unconfirmed: await findUnconfirmedMembers(node) };
+}
+
+/** Throws if another logout would let one user fill the table of access. */
+function checkLogoutCount(
+  access: AccessView,
+  { entry, nowMs }: { readonly entry: Token; readonly nowMs: number },
+): void {
+  const kept = [...access.listOf("token", entry.subject)].filter((token) =>
+    isLogout(token) && token.untilMs + EXPIRED_TOKEN_KEPT_MS >= nowMs
+  );
+  if (kept.length < LOGOUTS_MAX) return;
+  throw new ProglogError(
+    "too_large",
+    `Cannot log out: the cluster stores at most ${LOGOUTS_MAX} recent logouts of a user. To end all sessions, replace the password or token`,
+    { outcome: "not_done" },
+  );
+}

@@ -1,6 +1,6 @@
 /**
- * Authenticates requests to the console. The console acts with the user's
- * certificate, so it must reject other programs and other web pages.
+ * Authenticates requests to a console without logins. That console acts with the
+ * user's certificate, so it must reject other programs and other web pages.
  *
  * A browser exchanges the token in the login link for a session cookie. The
  * link works only once, except on a read-only console, which several people may
@@ -11,6 +11,7 @@ import { isLoopback } from "../../net/auth/loopback.ts";
 import { createToken, isSameToken } from "../../net/auth/tokens.ts";
 import { getHeader } from "../../net/protocol/http/response.ts";
 import type { HttpHead } from "../../net/protocol/http/types.ts";
+import { findCookie, isSameOrigin } from "./http.ts";
 
 /** The result of authenticating a request. */
 export type AuthResult =
@@ -75,10 +76,7 @@ export class Authenticator {
     }
     const loginToken = new URLSearchParams(head.query).get("token");
     if (loginToken !== null) return this.#logIn(loginToken);
-    const session = findCookie(
-      getHeader(head, "cookie") ?? "",
-      this.#cookieName,
-    );
+    const session = findCookie(head, this.#cookieName);
     return isSameToken(session, this.#sessionToken)
       ? { kind: "authenticated" }
       : rejectedResult("open the link that `proglog console` printed last");
@@ -102,19 +100,6 @@ export class Authenticator {
         `${this.#cookieName}=${this.#sessionToken}; HttpOnly; SameSite=Strict; Path=/`,
     };
   }
-}
-
-/**
- * Reports whether an origin matches the host. HTTPS is accepted because a proxy
- * may terminate TLS.
- */
-function isSameOrigin(origin: string, host: string): boolean {
-  return origin === `http://${host}` || origin === `https://${host}`;
-}
-
-function findCookie(header: string, cookieName: string): string {
-  const pairs = header.split(";").map((pair) => pair.trim().split("="));
-  return pairs.find(([name]) => name === cookieName)?.[1] ?? "";
 }
 
 function rejectedResult(reason: string): AuthResult {

@@ -1,10 +1,10 @@
 /**
- * Proxies the page's calls to the cluster, unchanged and with the user's
+ * Proxies the page's calls to the cluster, unchanged and with the visitor's
  * credentials.
  */
 import { ProglogError } from "../../core/errors.ts";
-import type { ProglogClient } from "../../net/client/client.ts";
 import type { MethodHandler, Methods } from "../../net/protocol/grpc/types.ts";
+import type { HttpHead } from "../../net/protocol/http/types.ts";
 import { Log } from "../../net/rpc/gen/log/v1/log_pb.ts";
 import { Access } from "../../net/rpc/gen/proglog/v1/access_pb.ts";
 import { Admin } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
@@ -26,10 +26,13 @@ import {
   toBinary,
 } from "../../net/rpc/protobuf.ts";
 import { FEATURE_LEVEL_MAX } from "../../core/call_headers.ts";
+import type { Entrance } from "./entrance.ts";
 import { parseLevel } from "../../core/cluster/features/feature_levels.ts";
 
 /** The header with which the page directs a call to a specific node. */
 const NODE_HEADER = "proglog-node";
+/** The header in which `withSession` passes the session to a method. */
+const SESSION_HEADER = "proglog-session";
 /** Matches the methods that only read, and are therefore safe to retry. */
 const READ_METHOD_PATTERN =
   /\/(Get|List|Describe|Members|Consume|Fetch|Explain)\w*$/;
@@ -57,19 +60,26 @@ const READ_ONLY_METHODS: ReadonlySet<string> = new Set([
   methodPath(Transactions.method.listTransactions),
 ]);
 
-/** The clients through which calls are proxied. */
-export interface ClusterClients {
-  readonly client: ProglogClient;
-  /** Returns a client for one node. Throws if no node has this address. */
-  getNodeClient(address: string): Promise<ProglogClient>;
+/** The methods that only the console's own routes may call, because those throttle logins. */
+const SESSION_METHODS: ReadonlySet<string> = new Set([
+  methodPath(Access.method.logIn),
+  methodPath(Access.method.logOut),
+]);
+
+/** Returns a request whose call runs with a session, whatever headers the visitor has sent. */
+export function withSession(head: HttpHead, session: string): HttpHead {
+  const others = head.headers.filter(([name]) => name !== SESSION_HEADER);
+  return { ...head, headers: [...others, [SESSION_HEADER, session]] };
 }
 
 /**
  * Returns the handlers of a read-only console. They proxy the methods in
  * `READ_ONLY_METHODS` and reject all others.
  */
-export function createReadOnlyMethods(cluster: ClusterClients): Methods {
-  const methods = createProxyMethods(cluster);
+export function createReadOnlyMethods(
+  entrance: Pick<Entrance, "useClients">,
+): Methods {
+  const methods = createProxyMethods(entrance);
   return new Map([...methods].map(([path, method]) => {
     if (!READ_ONLY_METHODS.has(path)) return [path, REJECTING_HANDLER];
     if (path !== DESCRIBE_PATH || method.kind !== "unary") {
@@ -102,19 +112,36 @@ function clearUseFlag(message: Uint8Array): Uint8Array {
 }
 
 /** Returns a proxy for every unary and server-streaming method. */
-export function createProxyMethods(cluster: ClusterClients): Methods {
+export function createProxyMethods(
+  entrance: Pick<Entrance, "useClients">,
+): Methods {
   const methods = new Map<string, MethodHandler>();
   for (const { path, kind } of new JsonCodec().methods()) {
-    const isRepeatable = READ_METHOD_PATTERN.test(path) ? "yes" : "no";
-    if (kind === "unary") {
-      methods.set(path, {
-        kind,
-        handle: async (message, call) => {
-          const address = call.metadata.get(NODE_HEADER);
+    if (SESSION_METHODS.has(path)) continue;
+    if (kind === "unary") methods.set(path, proxyUnary(entrance, path));
+    if (kind === "server_streaming") {
+      methods.set(path, proxyStream(entrance, path));
+    }
+  }
+  return methods;
+}
+
+function proxyUnary(
+  entrance: Pick<Entrance, "useClients">,
+  path: string,
+): MethodHandler {
+  const isRepeatable = READ_METHOD_PATTERN.test(path) ? "yes" : "no";
+  return {
+    kind: "unary",
+    handle: (message, { metadata }) =>
+      entrance.useClients(
+        metadata.get(SESSION_HEADER) ?? "",
+        async (clients) => {
+          const address = metadata.get(NODE_HEADER);
           const client = address === undefined
-            ? cluster.client
-            : await cluster.getNodeClient(address);
-          const levelMax = call.metadata.get(FEATURE_LEVEL_MAX);
+            ? clients.client
+            : await clients.getNodeClient(address);
+          const levelMax = metadata.get(FEATURE_LEVEL_MAX);
           const featureLevelMax = levelMax === undefined
             ? undefined
             : parseLevel(levelMax) ?? 0;
@@ -123,23 +150,26 @@ export function createProxyMethods(cluster: ClusterClients): Methods {
             featureLevelMax,
           });
         },
-      });
-    }
-    if (kind === "server_streaming") {
-      methods.set(path, {
-        kind: "server_stream",
-        handle: async (message, sink, call) => {
-          const responses = cluster.client.proxyStream(
-            path,
-            message,
-            call.signal,
-          );
-          for await (const response of responses) {
+      ),
+  };
+}
+
+function proxyStream(
+  entrance: Pick<Entrance, "useClients">,
+  path: string,
+): MethodHandler {
+  return {
+    kind: "server_stream",
+    handle: (message, sink, { metadata, signal }) =>
+      entrance.useClients(
+        metadata.get(SESSION_HEADER) ?? "",
+        async ({ client }) => {
+          for await (
+            const response of client.proxyStream(path, message, signal)
+          ) {
             if (!sink.send(response)) await sink.drained();
           }
         },
-      });
-    }
-  }
-  return methods;
+      ),
+  };
 }

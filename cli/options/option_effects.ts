@@ -77,6 +77,24 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
     others: ["join", "start-join-addrs"],
   },
   {
+    command: "console",
+    options: ["behind-proxy", "server-tls-cert-file", "server-tls-key-file"],
+    when: "without",
+    others: ["login"],
+  },
+  {
+    command: "console",
+    options: ["as", "tls-cert-file", "tls-key-file", "token-file"],
+    when: "with",
+    others: ["login"],
+  },
+  {
+    command: "console",
+    options: ["server-tls-cert-file", "server-tls-key-file"],
+    when: "with",
+    others: ["behind-proxy"],
+  },
+  {
     command: "produce",
     options: ["batch"],
     when: "with",

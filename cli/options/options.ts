@@ -188,6 +188,8 @@ export interface ClientOptions {
   readonly tls: CertificateFiles | Pick<CertificateFiles, "caFile"> | undefined;
   /** The token that replaces the client certificate, if any. */
   readonly bearer?: TokenSetting | undefined;
+  /** Whether calls run as the anonymous subject. `tls` must be a node's certificate. */
+  readonly isAnonymous?: boolean;
   readonly timeoutMs: number;
   /**
    * The expected cluster ID. If undefined, the ID of the first node that

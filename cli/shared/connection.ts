@@ -45,6 +45,7 @@ export async function withClient<T>(
     clusterId,
     trace,
     readsFromAddrs: options.readsFromAddrs,
+    isAnonymous: options.isAnonymous,
     onRepeatedChange: () => printNotice(REPEATED_CHANGE_WARNING),
     ...createLevelRaiseHooks(options),
     ...(!isQuiet &&

@@ -1,8 +1,9 @@
 /**
  * The page's RPC client. It sends calls as JSON to the console server, which
- * forwards them to the cluster with the user's credentials.
+ * forwards them to the cluster with the visitor's credentials.
  */
 import type { Batch } from "./messages.ts";
+import { checkSession, toUrl } from "./session.ts";
 import { FEATURE_LEVEL_MAX } from "../../../core/call_headers.ts";
 
 /** The `google.rpc.ErrorInfo` of a failed call. */
@@ -35,7 +36,7 @@ interface CallOptions {
 }
 
 function post(method: string, request: object, options: CallOptions) {
-  return fetch(`/${method}`, {
+  return fetch(toUrl(`/${method}`), {
     method: "POST",
     body: JSON.stringify(request),
     headers: {
@@ -123,6 +124,7 @@ export const OLDER_AGENT_MESSAGE =
   "Cannot show this page: a node runs an older version than the console. Upgrade all nodes.";
 
 async function readError(response: Response): Promise<CallError> {
+  if (response.status === 401) await checkSession();
   const text = await response.text();
   try {
     const { code, message, details = [] } = JSON.parse(text);
@@ -154,11 +156,19 @@ async function* streamBatches(
     for (const line of lines) {
       const message = JSON.parse(line);
       if ("error" in message) {
-        throw new CallError(message.error.code, message.error.message);
+        throw await toStreamError(message.error);
       }
       yield message;
     }
   }
+}
+
+/** Converts the error that ends a stream. If the session was renewed, the read can resume. */
+async function toStreamError(
+  { code, message }: { readonly code: string; readonly message: string },
+): Promise<CallError> {
+  const isRenewed = code === "unauthenticated" && await checkSession();
+  return new CallError(isRenewed ? "unavailable" : code, message);
 }
 
 /** The delay before a read resumes after a lost connection. */
@@ -228,7 +238,18 @@ export function isDenied(error: unknown): boolean {
 export async function fetchReport<Result>(
   path: "/explain" | "/findings",
 ): Promise<Result> {
-  const response = await fetch(path);
+  const response = await fetch(toUrl(path));
+  if (response.ok) return await response.json();
+  throw await readError(response);
+}
+
+/** Sends JSON to one of the console server's own routes, such as "/schemas/decode". */
+export async function postJson<Result>(
+  path: string,
+  body: object,
+  options: Pick<CallOptions, "signal"> = {},
+): Promise<Result> {
+  const response = await post(path.slice(1), body, options);
   if (response.ok) return await response.json();
   throw await readError(response);
 }

@@ -14,12 +14,14 @@ import { summarizeHealth } from "./health.ts";
 import { InternalsView } from "./internals_view.ts";
 import { ShortcutsDialog, useShortcuts } from "./shortcuts.ts";
 import { parseRoute, type Route } from "./links.ts";
+import { Account, WithLogin } from "./login_view.ts";
 import { LogView } from "./log_view.ts";
 import { type OverviewProps, OverviewView } from "./overview_view.ts";
 import { isLeaderClockWrong, renderClockNotices } from "./problems.ts";
 import { useQueueCheck } from "./queue_list.ts";
 import { QueueView } from "./queue_view.ts";
 import { QueuesView } from "./queues_view.ts";
+import { getSubject } from "./session.ts";
 import { TopicView } from "./topic_view.ts";
 import { TopicsView } from "./topics_view.ts";
 import { html, isReadOnly, renderInlineCode } from "./view.ts";
@@ -74,6 +76,7 @@ function App() {
         }>${name}</a>`
       )}</nav>
       <p class="health ${kind}" role="status">${text}</p>
+      <${Account} />
       <button class="quiet-button help" aria-label="Keyboard shortcuts"
         onClick=${() => setHelpOpen(true)}>?</button>
     </header>
@@ -91,7 +94,9 @@ function App() {
 /** Renders the notice that replaces every view while another cluster responds. */
 function renderClusterChange({ oldId, newId }: ClusterChange) {
   const text =
-    `This console is bound to cluster ${oldId}, but cluster ${newId} responds in its place, as after a restore. To see that cluster, restart \`proglog console\` and open its new link.`;
+    `This console is bound to cluster ${oldId}, but cluster ${newId} responds in its place, as after a restore. To see that cluster, restart \`proglog console\` and ${
+      getSubject() === undefined ? "open its new link" : "reload this page"
+    }.`;
   return html`<p class="notice bad" role="alert">${renderInlineCode(text)}</p>`;
 }
 
@@ -135,4 +140,11 @@ function renderView(
   }
 }
 
-render(html`<${App} />`, document.getElementById("app")!);
+render(
+  html`
+    <${WithLogin}>
+      <${App} />
+      <//>
+  `,
+  document.getElementById("app")!,
+);

@@ -28,10 +28,9 @@ async function withConsole(
     await withAgent(options, async ({ address }) => {
       const served = await startConsole({
         ...mode,
-        connect: { addrs: [address] },
+        visitors: { kind: "link" },
+        connection: { addrs: [address] },
         port: 0,
-        explain: () => Promise.resolve("{}"),
-        check: () => Promise.resolve("[]"),
       });
       const entered = await fetch(served.url, { redirect: "manual" });
       await entered.body?.cancel();
@@ -114,11 +113,10 @@ Deno.test("a writable console on loopback can create a log", () =>
 
 Deno.test("startConsole() rejects a non-loopback address unless it is read-only", async () => {
   const options = {
-    connect: { addrs: ["127.0.0.1:1"] },
+    visitors: { kind: "link" },
+    connection: { addrs: ["127.0.0.1:1"] },
     port: 0,
     isReadOnly: false,
-    explain: () => Promise.resolve("{}"),
-    check: () => Promise.resolve("[]"),
   };
   for (const host of ["0.0.0.0", "::", "10.0.0.1", "console.example"]) {
     await assert.rejects(startConsole({ ...options, host }), {
@@ -136,8 +134,8 @@ Deno.test("createReadOnlyMethods() clears the use flag, which would extend a log
       return Promise.resolve(new Uint8Array(0));
     },
   } as unknown as ProglogClient;
-  const clientFor = () => Promise.resolve(client);
-  const method = createReadOnlyMethods({ client, getNodeClient: clientFor })
+  const useClients = (_, use) => use({ client });
+  const method = createReadOnlyMethods({ useClients })
     .get("/proglog.v1.Logs/Describe");
   assert.ok(method?.kind === "unary");
   const request = create(DescribeLogRequestSchema, { name: "a", use: true });

@@ -24,8 +24,7 @@ const GOOGLE_PROTOBUF_FILES = [
 const DEFINITIONS: Readonly<Record<string, string>> = {
   "confluent/type/decimal.proto": `
     message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`,
-  "confluent/types/decimal.proto": `
-    import public "confluent/type/decimal.proto";`,
+  "confluent/types/decimal.proto": "",
   "confluent/type/variant.proto": `
     message Variant { bytes metadata = 1; bytes value = 2; }`,
   "google/type/calendar_period.proto": `
@@ -34,7 +33,6 @@ const DEFINITIONS: Readonly<Record<string, string>> = {
       QUARTER = 5; HALF = 6; YEAR = 7;
     }`,
   "google/type/color.proto": `
-    import "google/protobuf/wrappers.proto";
     message Color {
       float red = 1; float green = 2; float blue = 3;
       google.protobuf.FloatValue alpha = 4;
@@ -42,7 +40,6 @@ const DEFINITIONS: Readonly<Record<string, string>> = {
   "google/type/date.proto": `
     message Date { int32 year = 1; int32 month = 2; int32 day = 3; }`,
   "google/type/datetime.proto": `
-    import "google/protobuf/duration.proto";
     message DateTime {
       int32 year = 1; int32 month = 2; int32 day = 3;
       int32 hours = 4; int32 minutes = 5; int32 seconds = 6; int32 nanos = 7;
@@ -66,7 +63,6 @@ const DEFINITIONS: Readonly<Record<string, string>> = {
   "google/type/fraction.proto": `
     message Fraction { int64 numerator = 1; int64 denominator = 2; }`,
   "google/type/interval.proto": `
-    import "google/protobuf/timestamp.proto";
     message Interval {
       google.protobuf.Timestamp start_time = 1; google.protobuf.Timestamp end_time = 2;
     }`,
@@ -103,6 +99,14 @@ const DEFINITIONS: Readonly<Record<string, string>> = {
     }`,
 };
 
+/** The file that a file of `DEFINITIONS` imports. */
+const IMPORTS: Readonly<Record<string, string>> = {
+  "confluent/types/decimal.proto": "confluent/type/decimal.proto",
+  "google/type/color.proto": "google/protobuf/wrappers.proto",
+  "google/type/datetime.proto": "google/protobuf/duration.proto",
+  "google/type/interval.proto": "google/protobuf/timestamp.proto",
+};
+
 /** Returns a new descriptor of the built-in file with this path, if there is one. */
 export function findBuiltinFile(
   path: string,
@@ -113,7 +117,9 @@ export function findBuiltinFile(
   }
   if (!Object.hasOwn(DEFINITIONS, path)) return undefined;
   const packageName = path.split("/").slice(0, -1).join(".");
-  return parseFile(
+  const parsed = parseFile(
     `syntax = "proto3"; package ${packageName}; ${DEFINITIONS[path]}`,
   );
+  const imported = IMPORTS[path];
+  return { ...parsed, dependency: imported === undefined ? [] : [imported] };
 }

@@ -6,6 +6,7 @@ import { decodeMessage } from "./decode.ts";
 import { encodeMessage } from "./encode.ts";
 import { type LinkedSchema, linkSchema, qualify } from "./link.ts";
 import { encodeIndexes, findMessage, readIndexes } from "./message_indexes.ts";
+import { MessageTypes } from "./message_types.ts";
 
 /** The most messages that an error lists. */
 const LISTED_MESSAGES_MAX = 10;
@@ -16,13 +17,13 @@ const LISTED_MESSAGES_MAX = 10;
  */
 export function compileProtobuf(source: SchemaSource): CompiledSchema {
   const schema = linkSchema(source);
-  const { registry } = schema;
+  const types = new MessageTypes(schema.registry);
   return {
     decode(payload, headerIndexes) {
       const { indexes, rest } = readIndexes(headerIndexes ?? payload);
       const type = findMessage(schema, indexes);
       const bytes = headerIndexes === undefined ? rest : payload;
-      const json = decodeMessage(registry, type, bytes);
+      const json = decodeMessage(types, type, bytes);
       return { json, message: type.typeName };
     },
     createEncoder(name) {
@@ -32,7 +33,7 @@ export function compileProtobuf(source: SchemaSource): CompiledSchema {
       return {
         message: type.typeName,
         indexes: encodeIndexes(type),
-        encode: (json) => encodeMessage(registry, type, json),
+        encode: (json) => encodeMessage(types, type, json),
       };
     },
   };

@@ -8,8 +8,6 @@ import { isProglogError } from "../../../core/errors.ts";
 import {
   type DescField,
   type DescMessage,
-  FieldPresence,
-  type FileRegistry,
   ScalarType,
   WireType,
 } from "../../../net/rpc/protobuf_reflection.ts";
@@ -19,8 +17,9 @@ import {
   VALUE_DEPTH_MAX,
   VALUE_ITEMS_MAX,
 } from "../limits.ts";
+import { type Layout, type MessageTypes, sortFields } from "./message_types.ts";
 import { decodeUtf8, formatScalar } from "./scalar_json.ts";
-import { getJsonForm, type StringForm } from "./well_known.ts";
+import type { StringForm } from "./well_known.ts";
 import {
   decodeScalar,
   getScalarType,
@@ -46,32 +45,24 @@ interface Contents {
 
 /** Returns the JSON of a message. Throws `invalid_argument`, with the path of the field. */
 export function decodeMessage(
-  registry: FileRegistry,
+  types: MessageTypes,
   type: DescMessage,
   bytes: Uint8Array,
 ): string {
-  return new Decoder(registry).decode(type, bytes);
-}
-
-/** Returns the message that the type URL of a google.protobuf.Any names, if it is known. */
-export function findPackedType(
-  registry: FileRegistry,
-  url: string,
-): DescMessage | undefined {
-  return registry.getMessage(url.slice(url.lastIndexOf("/") + 1));
+  return new Decoder(types).decode(type, bytes);
 }
 
 /** Prints one message. Its methods throw `Error`, to which `decode` adds the path. */
 class Decoder {
-  readonly #registry: FileRegistry;
+  readonly #types: MessageTypes;
   readonly #path: (string | number)[] = [];
   #json = "";
   #itemCount = 0;
   /** The separator before the next item of the current object or array. */
   #separator = "";
 
-  constructor(registry: FileRegistry) {
-    this.#registry = registry;
+  constructor(types: MessageTypes) {
+    this.#types = types;
   }
 
   decode(type: DescMessage, bytes: Uint8Array): string {
@@ -85,8 +76,9 @@ class Decoder {
   }
 
   #printMessage(type: DescMessage, parts: readonly Uint8Array[]): void {
-    const contents = readContents(type, parts);
-    const form = getJsonForm(type);
+    const layout = this.#types.getLayout(type);
+    const contents = readContents(layout, parts);
+    const { form } = layout;
     if (form !== "object" && contents.unknown.length > 0) {
       const number = contents.unknown[0]?.number;
       throw new Error(`${type.typeName} has no field ${number}`);
@@ -98,20 +90,18 @@ class Decoder {
       ? formatString(type, form, contents)
       : undefined;
     if (text !== undefined) return this.#print(JSON.stringify(text));
-    this.#enclose("{}", () => this.#printMembers(type, contents));
+    this.#enclose("{}", () => this.#printMembers(layout, contents));
   }
 
-  #printMembers(type: DescMessage, contents: Contents): void {
-    for (const field of type.fields) {
-      const { presence, name } = field;
-      if (contents.known.has(field) || presence === FieldPresence.IMPLICIT) {
-        this.#printItem(name, () => this.#printField(field, contents));
-      } else if (presence === FieldPresence.LEGACY_REQUIRED) {
-        throw fieldError(
-          [...this.#path, name],
-          "the required field is missing",
-        );
-      }
+  #printMembers({ required, implicit }: Layout, contents: Contents): void {
+    const missing = required.find((field) => !contents.known.has(field));
+    if (missing !== undefined) {
+      this.#path.push(missing.name);
+      throw new Error("the required field is missing");
+    }
+    const fields = new Set([...implicit, ...contents.known.keys()]);
+    for (const field of sortFields(fields)) {
+      this.#printItem(field.name, () => this.#printField(field, contents));
     }
     if (contents.unknown.length === 0) return;
     const bytes = Buffer.concat(contents.unknown.map((each) => each.encoded));
@@ -200,12 +190,13 @@ class Decoder {
       getValues(known.get(field) ?? [], WireType.LengthDelimited).at(-1)
     );
     const url = urlBytes === undefined ? "" : decodeUtf8(urlBytes);
-    const type = findPackedType(this.#registry, url);
+    const type = this.#types.findByUrl(url);
     if (type === undefined) return false;
     this.#enclose("{}", () => {
       this.#printItem(TYPE_KEY, () => this.#print(JSON.stringify(url)));
-      if (getJsonForm(type) === "object") {
-        this.#printMembers(type, readContents(type, [value]));
+      const layout = this.#types.getLayout(type);
+      if (layout.form === "object") {
+        this.#printMembers(layout, readContents(layout, [value]));
       } else {
         this.#printItem("value", () => this.#printMessage(type, [value]));
       }
@@ -248,17 +239,14 @@ class Decoder {
 
 /** Groups the fields of a message. A member of a oneof replaces the other members. */
 function readContents(
-  type: DescMessage,
+  { byNumber }: Layout,
   parts: readonly Uint8Array[],
 ): Contents {
   const known = new Map<DescField, WireField[]>();
   const unknown: WireField[] = [];
-  const wireFields = splitFields(parts);
-  if (wireFields.length === 0) return { known, unknown };
-  const fields = new Map(type.fields.map((field) => [field.number, field]));
   const members = new Map<DescField["oneof"], DescField>();
-  for (const wireField of wireFields) {
-    const field = fields.get(wireField.number);
+  for (const wireField of splitFields(parts)) {
+    const field = byNumber.get(wireField.number);
     if (field === undefined) {
       unknown.push(wireField);
       continue;

@@ -8,7 +8,6 @@ import {
   type DescField,
   type DescMessage,
   FieldPresence,
-  type FileRegistry,
   ScalarType,
   WireType,
 } from "../../../net/rpc/protobuf_reflection.ts";
@@ -20,14 +19,15 @@ import {
   parseExactJson,
 } from "../exact_json.ts";
 import { PAYLOAD_BYTES_MAX } from "../limits.ts";
-import { findPackedType, TYPE_KEY, UNKNOWN_KEY } from "./decode.ts";
+import { TYPE_KEY, UNKNOWN_KEY } from "./decode.ts";
+import { type Layout, type MessageTypes, sortFields } from "./message_types.ts";
 import {
   mismatchError,
   NULL_VALUE,
   parseBytes,
   parseScalar,
 } from "./scalar_json.ts";
-import { getJsonForm, type StringForm } from "./well_known.ts";
+import type { StringForm } from "./well_known.ts";
 import {
   getScalarType,
   getWireType,
@@ -35,6 +35,7 @@ import {
   type Scalar,
   splitFields,
   type ValueType,
+  type WireField,
   writeScalar,
 } from "./wire.ts";
 
@@ -42,22 +43,22 @@ type JsonMembers = ReadonlyMap<string, JsonValue>;
 
 /** Encodes JSON as a message. Throws `invalid_argument`, with the path of the field. */
 export function encodeMessage(
-  registry: FileRegistry,
+  types: MessageTypes,
   type: DescMessage,
   json: string,
 ): Uint8Array {
-  const bytes = new Encoder(registry).encode(type, parseExactJson(json));
+  const bytes = new Encoder(types).encode(type, parseExactJson(json));
   if (bytes.length <= PAYLOAD_BYTES_MAX) return bytes;
   throw fieldError([], `the message exceeds ${PAYLOAD_BYTES_MAX} bytes`);
 }
 
 /** Writes one message. */
 class Encoder {
-  readonly #registry: FileRegistry;
+  readonly #types: MessageTypes;
   readonly #writer = new BinaryWriter();
 
-  constructor(registry: FileRegistry) {
-    this.#registry = registry;
+  constructor(types: MessageTypes) {
+    this.#types = types;
   }
 
   encode(type: DescMessage, json: JsonValue): Uint8Array {
@@ -66,7 +67,7 @@ class Encoder {
   }
 
   #writeMessage(type: DescMessage, json: JsonValue, path: FieldPath): void {
-    const form = getJsonForm(type);
+    const { form } = this.#types.getLayout(type);
     if (form === "inline") return this.#writeField(type.fields[0]!, json, path);
     if (form === "value") {
       return this.#writeField(type.fields[selectKind(json)]!, json, path);
@@ -82,21 +83,22 @@ class Encoder {
   }
 
   #writeMembers(type: DescMessage, json: JsonMembers, path: FieldPath): void {
-    const keys = matchKeys(type, json, path);
-    for (const field of type.fields.toSorted((a, b) => a.number - b.number)) {
-      const key = keys.get(field);
-      if (key !== undefined) {
-        this.#writeField(field, json.get(key) ?? null, [...path, key]);
-      } else if (field.presence === FieldPresence.LEGACY_REQUIRED) {
-        throw fieldError(
-          [...path, field.name],
-          "the required field is missing",
-        );
-      }
+    const layout = this.#types.getLayout(type);
+    const keys = this.#matchKeys(type, json, path);
+    const missing = layout.required.find((field) => !keys.has(field));
+    if (missing !== undefined) {
+      throw fieldError(
+        [...path, missing.name],
+        "the required field is missing",
+      );
+    }
+    for (const field of sortFields(keys.keys())) {
+      const key = keys.get(field)!;
+      this.#writeField(field, json.get(key) ?? null, [...path, key]);
     }
     const unknown = json.get(UNKNOWN_KEY);
     if (unknown === undefined) return;
-    this.#writer.raw(parseUnknown(type, unknown, [...path, UNKNOWN_KEY]));
+    this.#writer.raw(parseUnknown(layout, unknown, [...path, UNKNOWN_KEY]));
   }
 
   #writeField(field: DescField, json: JsonValue, path: FieldPath): void {
@@ -191,7 +193,7 @@ class Encoder {
   #writeAny(json: JsonMembers, path: FieldPath): void {
     const url = json.get(TYPE_KEY) ?? null;
     const type = typeof url === "string"
-      ? findPackedType(this.#registry, url)
+      ? this.#types.findByUrl(url)
       : undefined;
     if (type === undefined) {
       const expected = "the URL of a message of the schema";
@@ -200,7 +202,7 @@ class Encoder {
     this.#writeValue(1, { scalar: ScalarType.STRING }, url, path);
     const members = new Map(json);
     members.delete(TYPE_KEY);
-    if (getJsonForm(type) === "object") {
+    if (this.#types.getLayout(type).form === "object") {
       return this.#writeValue(2, { message: type }, members, path);
     }
     const value = members.get("value");
@@ -223,46 +225,43 @@ class Encoder {
     this.#writer.tag(number, getWireType(type));
     writeScalar(this.#writer, getScalarType(type), value);
   }
-}
 
-/** Returns the key of each field that an object sets. */
-function matchKeys(
-  type: DescMessage,
-  json: JsonMembers,
-  path: FieldPath,
-): Map<DescField, string> {
-  const fieldsByKey = new Map([
-    ...type.fields.map((field) => [field.jsonName, field] as const),
-    ...type.fields.map((field) => [field.name, field] as const),
-  ]);
-  const keys = new Map<DescField, string>();
-  const rivals = new Map<DescField | DescField["oneof"], string>();
-  for (const [key, value] of json) {
-    if (key === UNKNOWN_KEY) continue;
-    const field = fieldsByKey.get(key);
-    if (field === undefined) {
-      throw fieldError([...path, key], `${type.typeName} has no such field`);
+  /** Returns the key of each field that an object sets. */
+  #matchKeys(
+    type: DescMessage,
+    json: JsonMembers,
+    path: FieldPath,
+  ): Map<DescField, string> {
+    const { form, byKey } = this.#types.getLayout(type);
+    const keys = new Map<DescField, string>();
+    const rivals = new Map<DescField | DescField["oneof"], string>();
+    for (const [key, value] of json) {
+      if (key === UNKNOWN_KEY && form === "object") continue;
+      const field = byKey.get(key);
+      if (field === undefined) {
+        throw fieldError([...path, key], `${type.typeName} has no such field`);
+      }
+      if (value === null && !this.#isNullable(field)) continue;
+      const rival = rivals.get(field.oneof ?? field);
+      if (rival !== undefined) {
+        const subject = field.oneof ? `oneof ${field.oneof.name}` : "field";
+        throw fieldError(
+          [...path, key],
+          `"${rival}" already sets the ${subject}`,
+        );
+      }
+      rivals.set(field.oneof ?? field, key);
+      keys.set(field, key);
     }
-    if (value === null && !isNullable(field)) continue;
-    const rival = rivals.get(field.oneof ?? field);
-    if (rival !== undefined) {
-      const subject = field.oneof ? `oneof ${field.oneof.name}` : "field";
-      throw fieldError(
-        [...path, key],
-        `"${rival}" already sets the ${subject}`,
-      );
-    }
-    rivals.set(field.oneof ?? field, key);
-    keys.set(field, key);
+    return keys;
   }
-  return keys;
-}
 
-/** Reports whether null is a value of a field. Otherwise it leaves the field unset. */
-function isNullable(field: DescField): boolean {
-  return field.fieldKind === "message"
-    ? getJsonForm(field.message) === "value"
-    : field.fieldKind === "enum" && field.enum.typeName === NULL_VALUE;
+  /** Reports whether null is a value of a field. Otherwise it leaves the field unset. */
+  #isNullable(field: DescField): boolean {
+    return field.fieldKind === "message"
+      ? this.#types.getLayout(field.message).form === "value"
+      : field.fieldKind === "enum" && field.enum.typeName === NULL_VALUE;
+  }
 }
 
 /** Returns the position of the field of google.protobuf.Value that holds `json`. */
@@ -276,21 +275,18 @@ function selectKind(json: JsonValue): number {
 
 /** Returns the encoded fields of `UNKNOWN_KEY`, none of which the schema may have. */
 function parseUnknown(
-  type: DescMessage,
+  { byNumber }: Layout,
   json: JsonValue,
   path: FieldPath,
 ): Uint8Array {
-  if (getJsonForm(type) !== "object") {
-    throw fieldError(path, `${type.typeName} has no such field`);
-  }
   const bytes = parseBytes(json, path);
-  let numbers: Set<number>;
+  let fields: WireField[];
   try {
-    numbers = new Set(splitFields([bytes]).map(({ number }) => number));
+    fields = splitFields([bytes]);
   } catch (error) {
     throw fieldError(path, getErrorMessage(error));
   }
-  const known = type.fields.find(({ number }) => numbers.has(number));
+  const known = fields.map(({ number }) => byNumber.get(number)).find(Boolean);
   if (known === undefined) return bytes;
   throw fieldError(path, `the bytes contain the known field "${known.name}"`);
 }

@@ -15,10 +15,9 @@ import {
 } from "../../../net/rpc/protobuf_reflection.ts";
 import type { SchemaSource } from "../types.ts";
 import { findBuiltinFile } from "./builtin_files.ts";
-import { parseFile, toJsonName } from "./parse.ts";
+import { checkSize, parseFile, toJsonName } from "./parse.ts";
 
-/** The most fields, enum values, options and types of a schema and its references. */
-const DEFINITIONS_MAX = 20_000;
+const NAME_LENGTH_MAX = 1_000;
 const FIELD_NUMBER_MAX = 2 ** 29 - 1;
 
 /** A schema's own file, and the types of all of its files. */
@@ -33,7 +32,7 @@ type Symbols = Map<string, "package" | "message" | "enum">;
 /** Parses and links a schema. Throws `invalid_argument` if it is invalid or too large. */
 export function linkSchema(source: SchemaSource): LinkedSchema {
   try {
-    checkSize(source);
+    checkSize([source, ...source.references].map(({ text }) => text));
     const linker = new Linker(source);
     const file = parseFile(source.text);
     // A descriptor may have the name of a file that it imports.
@@ -47,15 +46,6 @@ export function linkSchema(source: SchemaSource): LinkedSchema {
       `the Protobuf schema is invalid: ${cause.message}`,
       { cause },
     );
-  }
-}
-
-/** Bounds the parser's time, which grows faster than the number of definitions. */
-function checkSize({ text, references }: SchemaSource): void {
-  const count = [text, ...references.map((reference) => reference.text)]
-    .reduce((sum, each) => sum + (each.match(/[={]/g)?.length ?? 0), 0);
-  if (count > DEFINITIONS_MAX) {
-    throw new Error(`it has more than ${DEFINITIONS_MAX} definitions`);
   }
 }
 
@@ -78,6 +68,7 @@ class Linker {
     file.dependency = [];
     file.service = [];
     file.extension = [];
+    checkLength(file.package);
     const parts = file.package.split(".");
     for (let length = 1; length <= parts.length; length++) {
       this.#symbols.set(parts.slice(0, length).join("."), "package");
@@ -123,6 +114,7 @@ class Linker {
   }
 
   #declare(name: string, kind: "message" | "enum"): void {
+    checkLength(name);
     if (this.#symbols.has(name)) throw new Error(`${name} is defined twice`);
     this.#symbols.set(name, kind);
   }
@@ -138,6 +130,7 @@ class Linker {
     }
     field.jsonName ||= toJsonName(name);
     if (typeName === "") return;
+    checkLength(typeName);
     const resolved = resolveName(this.#symbols, scope, typeName);
     const kind = this.#symbols.get(resolved);
     if (kind !== "message" && kind !== "enum") {
@@ -157,6 +150,12 @@ class Linker {
 /** Joins a scope, which may be empty, and a name. */
 export function qualify(scope: string, name: string): string {
   return scope === "" ? name : `${scope}.${name}`;
+}
+
+function checkLength(name: string): void {
+  if (name.length > NAME_LENGTH_MAX) {
+    throw new Error(`a name has more than ${NAME_LENGTH_MAX} characters`);
+  }
 }
 
 /** Yields each message and its nested messages, with their full names. */

@@ -13,7 +13,51 @@ import {
   type JsonObject,
 } from "../../../net/rpc/protobuf_reflection.ts";
 
+/** The most declarations and options of a schema and its references. */
+const DEFINITIONS_MAX = 20_000;
+/** The most fields, reserved ranges and options of a message. */
+const MESSAGE_MEMBERS_MAX = 2_000;
 const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/;
+
+/**
+ * Throws if the files of a schema are too large for the parser, whose time is quadratic
+ * in the members of a message.
+ */
+export function checkSize(texts: readonly string[]): void {
+  let total = 0;
+  for (const text of texts) {
+    const tokens = protobuf.tokenize(text, false);
+    const blocks: { count: number }[] = [];
+    let [keyword, name] = ["", ""];
+    for (let token = tokens.next(); token !== null; token = tokens.next()) {
+      if (token === '"' || token === "'") {
+        // Skips the content and the closing quote.
+        tokens.next();
+        tokens.next();
+      } else if (token === "{") {
+        // The members of a oneof belong to its message. Values of enums are cheap.
+        const parent = keyword === "oneof" ? blocks.at(-1) : undefined;
+        blocks.push(parent ?? { count: keyword === "enum" ? -Infinity : 0 });
+      } else if (token === "}") {
+        blocks.pop();
+      }
+      if (token === ";" || token === "," || token === "{") {
+        const block = blocks.at(-1) ?? { count: 0 };
+        block.count += 1;
+        total += 1;
+        if (block.count > MESSAGE_MEMBERS_MAX) {
+          throw new Error(
+            `a message has more than ${MESSAGE_MEMBERS_MAX} members`,
+          );
+        }
+        if (total > DEFINITIONS_MAX) {
+          throw new Error(`it has more than ${DEFINITIONS_MAX} definitions`);
+        }
+      }
+      [keyword, name] = [name, token];
+    }
+  }
+}
 
 /** Returns the descriptor of a file, with unresolved type names. Throws if it is invalid. */
 export function parseFile(text: string): FileDescriptorProto {

@@ -253,8 +253,9 @@ Deno.test("compileProtobuf() refuses deep and large schemas with little work", (
       [`package ${"a.".repeat(5_000)}a;`, /depth/],
       [
         `message A {${repeat(50_000, (n) => `int32 f${n} = ${n};`)}}`,
-        /definitions/,
+        /more than 2000 members/,
       ],
+      [`package ${"a".repeat(100_000)};`, /a name has more than/],
       [repeat(50_000, (n) => `message M${n} {}`), /definitions/],
     ] as const
   ) assertRefused(() => compile(PROTO3 + text), reason);

@@ -45,17 +45,30 @@ export function findMessage(
   let name = file.package;
   let siblings: readonly DescriptorProto[] = file.messageType;
   for (const index of indexes) {
-    const message = siblings[index];
+    const message = selectMessage(siblings, index);
     name = qualify(name, message?.name ?? "?");
     siblings = message?.nestedType ?? [];
   }
-  // The registry of types has no entry types of maps.
   const message = registry.getMessage(name);
   if (message !== undefined) return message;
   throw fieldError(
     [],
     `the schema has no message with the indexes [${indexes.join(", ")}]`,
   );
+}
+
+/**
+ * Returns the message at an index. No record has the entry type of a map, so such an
+ * index comes from generated code, which counts entry types in the order of declaration.
+ * That order is unknown here, but it does not matter if there is only one candidate.
+ */
+function selectMessage(
+  siblings: readonly DescriptorProto[],
+  index: number,
+): DescriptorProto | undefined {
+  if (!siblings[index]?.options?.mapEntry) return siblings[index];
+  const declared = siblings.filter(({ options }) => !options?.mapEntry);
+  return declared.length === 1 ? declared[0] : undefined;
 }
 
 /** Returns the encoded indexes of a message. */

@@ -102,6 +102,13 @@ Deno.test("compileProtobuf() counts the entry type of a map if the schema lists 
   }
 });
 
+Deno.test("compileProtobuf() accepts the index that generated code gives the only message after a map", () => {
+  const schema = compile(`${PROTO3}
+    message Order { map<string, int32> counts = 1; message Item {} }`);
+  assert.equal(schema.decode(Uint8Array.of(4, 0, 0)).message, "Order.Item");
+  assert.equal(schema.decode(Uint8Array.of(4, 0, 2)).message, "Order.Item");
+});
+
 Deno.test("compileProtobuf() resolves names from the innermost scope outward", () => {
   const schema = compile(
     `\ufeff${PROTO3}\r\npackage shop.orders;\r\nimport "people.proto";

@@ -174,6 +174,10 @@ async function compile(
       const { compileJsonSchema } = await import("./json_schema/compile.ts");
       return { kind, format, compiled: compileJsonSchema(source), sizeBytes };
     }
+    case "PROTOBUF": {
+      const { compileProtobuf } = await import("./protobuf/compile.ts");
+      return { kind, format, compiled: compileProtobuf(source), sizeBytes };
+    }
     default:
       throw new ProglogError(
         "invalid_argument",

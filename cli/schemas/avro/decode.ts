@@ -63,7 +63,7 @@ class Decoder {
       case "double":
         return formatFloat(this.#reader.readFloat(64), 64);
       case "enum":
-        return `"${this.#readChoice(type.symbols, "enum")}"`;
+        return JSON.stringify(this.#readChoice(type.symbols, "enum"));
       case "binary":
         return this.#readBinary(type);
       case "array":
@@ -106,17 +106,16 @@ class Decoder {
     this.#cursor.enter(branch.name);
     json ??= this.#read(branch.type);
     this.#cursor.leave();
-    return `{"${branch.name}":${json}}`;
+    return `{${JSON.stringify(branch.name)}:${json}}`;
   }
 
   #readRecord({ fields }: RecordType): string {
     let json = "{";
-    let opening = '"';
-    for (const [name, { type }] of fields) {
-      // The name of a field has no character that needs an escape.
-      json += `${opening}${name}":${this.#readItem(name, type)}`;
+    let separator = "";
+    for (const [name, { quotedName, type }] of fields) {
+      json += `${separator}${quotedName}:${this.#readItem(name, type)}`;
       this.#checkLength(json);
-      opening = ',"';
+      separator = ",";
     }
     return `${json}}`;
   }

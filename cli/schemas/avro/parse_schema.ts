@@ -3,6 +3,7 @@
  * are not used: they replace invalid UTF-8, and do not bound the work for a record.
  */
 import avsc from "avsc";
+import { decodeUtf8, encodeShortText } from "../../../core/bytes/bytes.ts";
 import { getErrorMessage, ProglogError } from "../../../core/errors.ts";
 import { JsonNumber, type JsonValue, parseSchemaJson } from "../exact_json.ts";
 import { DECIMAL_DIGITS_MAX } from "../limits.ts";
@@ -13,11 +14,12 @@ import type { AvroType, BinaryType, Field, TimeType } from "./types.ts";
 interface Definition {
   readonly type?: unknown;
   readonly name?: unknown;
+  readonly namespace?: unknown;
   readonly logicalType?: unknown;
   readonly precision?: unknown;
   readonly scale?: unknown;
-  readonly symbols?: string[];
-  readonly fields?: { readonly default?: JsonValue }[];
+  readonly symbols?: unknown;
+  readonly fields?: { readonly name?: unknown; readonly default?: JsonValue }[];
 }
 
 const COMPLEX_TYPES = ["record", "error", "enum", "array", "map", "fixed"];
@@ -66,7 +68,10 @@ class SchemaParser {
         wrapUnions: true,
       });
     } catch (cause) {
-      const reason = getErrorMessage(cause).slice(0, REASON_LENGTH_MAX);
+      const reason = unescapeName(getErrorMessage(cause)).slice(
+        0,
+        REASON_LENGTH_MAX,
+      );
       throw new ProglogError("invalid_argument", reason, { cause });
     }
     // In the order of definition, a long chain of names causes no deep recursion.
@@ -79,24 +84,18 @@ class SchemaParser {
     schema: unknown,
     options: Partial<avsc.ForSchemaOptions>,
   ): avsc.Type | undefined {
+    if (typeof schema === "string") {
+      const name = escapeName(schema);
+      return name === schema ? undefined : avsc.Type.forSchema(name, options);
+    }
     if (typeof schema !== "object" || Array.isArray(schema)) return undefined;
     if (this.#prepared.has(schema)) return undefined;
     const definition = schema as Definition;
-    const { type, name, fields, symbols } = definition;
+    const { type } = definition;
     const isDefinition = typeof type !== "string" ||
       COMPLEX_TYPES.includes(type) || PRIMITIVE_TYPE.test(type);
     if (!isDefinition) return avsc.Type.forSchema(type, options);
-    const prepared = {
-      ...definition,
-      default: undefined,
-      // A full name overrides the namespace.
-      ...(String(name).includes(".") && { namespace: undefined }),
-      // avsc rounds long defaults, and wants a union's default to be of its first type.
-      ...(Array.isArray(fields) &&
-        { fields: fields.map((field) => ({ ...field, default: undefined })) }),
-      // avsc mistakes a symbol such as "valueOf" for a duplicate.
-      ...(Array.isArray(symbols) && { symbols: symbols.map(escapeSymbol) }),
-    };
+    const prepared = prepareDefinition(definition);
     this.#prepared.add(prepared);
     const parsed = avsc.Type.forSchema(prepared as avsc.Schema, options);
     this.#definitions.set(parsed, definition);
@@ -127,8 +126,10 @@ class SchemaParser {
         return convertBinary(definition, undefined);
       case "fixed":
         return convertBinary(definition, (type as avsc.types.FixedType).size);
-      case "enum":
-        return { kind, symbols: definition.symbols ?? [] };
+      case "enum": {
+        const { symbols } = type as avsc.types.EnumType;
+        return { kind, symbols: symbols.map(unescapeName) };
+      }
       case "array": {
         const { itemsType } = type as avsc.types.ArrayType;
         return { kind, items: this.#convert(itemsType) };
@@ -144,7 +145,7 @@ class SchemaParser {
         const { types } = type as avsc.types.WrappedUnionType;
         const branches = types.map((branch, index) => ({
           index,
-          name: branch.branchName ?? "",
+          name: unescapeName(branch.branchName ?? ""),
           type: this.#convert(branch),
         }));
         return { kind: "union", branches };
@@ -161,7 +162,9 @@ class SchemaParser {
     // The fields may refer to the record.
     this.#converted.set(type, record);
     for (const [index, field] of type.fields.entries()) {
-      fields.set(field.name, {
+      const name = unescapeName(field.name);
+      fields.set(name, {
+        quotedName: JSON.stringify(name),
         type: this.#convert(field.type),
         defaultValue: definition.fields?.[index]?.default,
       });
@@ -182,9 +185,49 @@ function toPlain(value: JsonValue): unknown {
   );
 }
 
-function escapeSymbol(symbol: unknown): unknown {
-  const isInherited = typeof symbol === "string" && symbol in Object.prototype;
-  return isInherited ? `__inherited_${symbol}` : symbol;
+/**
+ * Returns a definition that avsc accepts. It has no defaults, because avsc rounds those of
+ * longs, and requires the default of a union to be of its first type.
+ */
+function prepareDefinition(definition: Definition): object {
+  const { name, namespace, fields, symbols } = definition;
+  const omitted = { default: undefined, aliases: undefined };
+  return {
+    ...definition,
+    ...omitted,
+    name: escapeName(name),
+    // A full name overrides the namespace.
+    namespace: String(name).includes(".") ? undefined : escapeName(namespace),
+    symbols: Array.isArray(symbols) ? symbols.map(escapeName) : symbols,
+    fields: Array.isArray(fields)
+      ? fields.map((field) => ({
+        ...field,
+        ...omitted,
+        name: escapeName(field?.name),
+      }))
+      : fields,
+  };
+}
+
+/**
+ * Encodes the parts of a name that registries accept and avsc does not: those with other
+ * characters, such as "shop-eu", and the properties of every object, such as "valueOf".
+ */
+function escapeName<Name>(name: Name): Name | string {
+  if (typeof name !== "string") return name;
+  return name.replace(/[^.]+/g, (part) => {
+    const isAccepted = /^[A-Za-z_]\w*$/.test(part) &&
+      !(part in Object.prototype);
+    return isAccepted ? part : `__hex_${encodeShortText(part).toHex()}__`;
+  });
+}
+
+/** Restores the names in a text that `escapeName` has encoded. */
+function unescapeName(text: string): string {
+  return text.replace(
+    /__hex_((?:[\da-f]{2})+)__/g,
+    (_, hex) => decodeUtf8(Uint8Array.fromHex(hex)),
+  );
 }
 
 /** Converts a `bytes` or `fixed`. As specified, it ignores an invalid logical type. */

@@ -51,6 +51,8 @@ export interface RecordType {
 
 /** A field of a record. */
 export interface Field {
+  /** The name as a JSON string. */
+  readonly quotedName: string;
   readonly type: AvroType;
   /** The default, in the notation of the Avro specification. */
   readonly defaultValue: JsonValue | undefined;

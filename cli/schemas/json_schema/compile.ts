@@ -5,7 +5,6 @@
 import {
   MaxEvaluationsError,
   type OutputUnit,
-  type Schema,
   Validator,
 } from "@cfworker/json-schema";
 import { EMPTY_BYTES, encodeShortText } from "../../../core/bytes/bytes.ts";
@@ -18,17 +17,17 @@ import {
   fieldError,
   type JsonValue,
   parseExactJson,
-  parseSchemaJson,
   printExactJson,
 } from "../exact_json.ts";
 import { VALUE_ITEMS_MAX } from "../limits.ts";
 import type { CompiledSchema, SchemaSource } from "../types.ts";
+import { readDocuments } from "./documents.ts";
 import { Patterns } from "./patterns.ts";
 
-/** The base URI of a schema without `$id`. The domain is reserved, and never contacted. */
-const ROOT_URI = "https://schema.invalid/root";
 /** Maximum number of subschemas that are applied to one value. */
 const EVALUATIONS_MAX = 2 * VALUE_ITEMS_MAX;
+/** Maximum time to validate a value with `uniqueItems`, which compares pairs of objects. */
+const UNIQUE_ITEMS_TIMEOUT_MS = 1_000;
 const ERRORS_MAX = 200;
 const REASON_LENGTH_MAX = 200;
 /** The keywords whose errors in a subschema do not tell what the value should be. */
@@ -40,15 +39,18 @@ const utf8Decoder = new TextDecoder("utf-8", { fatal: true });
 export function compileJsonSchema(source: SchemaSource): CompiledSchema {
   const patterns = new Patterns();
   const validator = createValidator(source, patterns);
+  const hasUniqueItems = [source, ...source.references]
+    .some(({ text }) => text.includes("uniqueItems"));
+  const parse = hasUniqueItems ? parseWithTimeout : JSON.parse;
   const check = (input: string, direction: "decode" | "encode"): string => {
     const value = parseExactJson(input);
     const json = printExactJson(value);
     patterns.startValue();
     let errors: OutputUnit[];
     try {
-      errors = validator.validate(JSON.parse(json)).errors;
+      errors = validator.validate(parse(json)).errors;
     } catch (error) {
-      // A pattern that cannot be checked must not hide the records that others wrote.
+      // A rule that cannot be checked must not hide the records that others wrote.
       const isUnchecked = isProglogError(error, "unavailable");
       if (isUnchecked && direction === "decode") return json;
       throw validatorError(error);
@@ -67,24 +69,18 @@ export function compileJsonSchema(source: SchemaSource): CompiledSchema {
 
 function createValidator(source: SchemaSource, patterns: Patterns): Validator {
   try {
-    const root = parseSchema(source.text);
-    const validator = new Validator(root, {
+    const [root, ...references] = readDocuments(source);
+    const validator = new Validator(root.schema, {
       // Confluent's registry assumes this draft.
       defaultDraft: "7",
       formatAssertions: false,
       maxErrors: ERRORS_MAX,
       maxEvaluations: EVALUATIONS_MAX,
       regExp: (pattern) => ({ test: (text) => patterns.test(pattern, text) }),
-      retrievalURI: ROOT_URI,
+      retrievalURI: root.uri,
     });
-    const rootId = typeof root === "object" ? root.$id ?? root.id : undefined;
-    const base = new URL(rootId ?? "", ROOT_URI);
-    for (const { name, text } of source.references) {
-      // A schema in a cycle of references is already known.
-      if (validator.resolve(name) !== undefined) continue;
-      const uri = URL.parse(name, base) ?? new URL(name, ROOT_URI);
-      uri.hash = "";
-      validator.addSchema(parseSchema(text), { retrievalURI: uri.href });
+    for (const { schema, uri } of references) {
+      validator.addSchema(schema, { retrievalURI: uri });
     }
     return validator;
   } catch (error) {
@@ -92,12 +88,27 @@ function createValidator(source: SchemaSource, patterns: Patterns): Validator {
   }
 }
 
-function parseSchema(text: string): Schema {
-  const value = parseSchemaJson(text);
-  if (typeof value !== "boolean" && !(value instanceof Map)) {
-    throw fieldError([], "a JSON Schema must be an object or a boolean");
-  }
-  return JSON.parse(printExactJson(value));
+/**
+ * Parses JSON whose arrays throw `unavailable` when they are read after a timeout. It
+ * interrupts `uniqueItems`, whose quadratic work the validator does not count.
+ */
+function parseWithTimeout(json: string): unknown {
+  let deadlineMs = Infinity;
+  const handler: ProxyHandler<unknown[]> = {
+    get(array, key) {
+      if (performance.now() < deadlineMs) return Reflect.get(array, key);
+      throw new ProglogError(
+        "unavailable",
+        `uniqueItems cannot be checked within ${UNIQUE_ITEMS_TIMEOUT_MS} ms`,
+      );
+    },
+  };
+  const root = JSON.parse(
+    json,
+    (_, value) => Array.isArray(value) ? new Proxy(value, handler) : value,
+  );
+  deadlineMs = performance.now() + UNIQUE_ITEMS_TIMEOUT_MS;
+  return root;
 }
 
 function decodeText(payload: Uint8Array): string {

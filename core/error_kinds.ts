@@ -47,6 +47,7 @@ export type ErrorKind =
   | "directory"
   | "discarded_file"
   | "diverged"
+  | "encoding"
   | "environment"
   | "erasure_blocked"
   | "exec"

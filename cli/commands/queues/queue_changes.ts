@@ -55,6 +55,14 @@ import {
   describeNamedQueue,
   describeTopicQueue,
 } from "../../shared/queue_names.ts";
+import { addRegistryOptions } from "../../options/registry_options.ts";
+import type { Schemas } from "../../schemas/types.ts";
+import { withSchemas } from "../records/registry.ts";
+import {
+  checkSchemaOptions,
+  valueSchemaOption,
+} from "../records/schema_options.ts";
+import { encodeCorrection } from "./job_schemas.ts";
 
 const SKIPPED_SHOWN_MAX = 20;
 /** The time between notices while `--all` selects jobs. Old ones take milliseconds each. */
@@ -81,7 +89,7 @@ export function retryCommand(): AnyCommand {
     "--value <text>",
     "corrected value with which one dead job runs again",
   ).conflicts("all");
-  return defineChangeCommand("retry", {
+  const command = defineChangeCommand("retry", {
     summary: "run delayed, failed, running or dead jobs again now",
     examples: [
       "proglog queues retry jobs 42",
@@ -90,23 +98,45 @@ export function retryCommand(): AnyCommand {
       "proglog queues retry jobs --all dead --dry-run",
       "proglog queues retry --topic orders --all dead",
     ],
-  }).addOption(commandLineOnly(value)).action(
-    (_log, _offsets, { value, id }, cmd) => {
+  }).addOption(commandLineOnly(value));
+  const schema = valueSchemaOption("with --value, in place of the job's own: ");
+  return addRegistryOptions(command).addOption(schema).action(
+    (_log, _offsets, { value, valueSchema, id }, cmd) => {
       const { offsets, ids } = readSelection(cmd, id);
       const isCorrected = value !== undefined;
       if (isCorrected && offsets.length + ids.length !== 1) {
         cmd.error("--value requires the offset or the ID of exactly one job");
       }
-      return changeJobs(cmd, {
-        name: "retry",
-        apply: ({ queues }, selection, mode) =>
-          queues.retryJobs(
-            { ...selection, ...(isCorrected && { value }) },
-            mode,
-          ),
-        describeEffects: (changes, pause) =>
-          describeRetry(changes, { isCorrected, pause }),
-      });
+      if (valueSchema !== undefined && !isCorrected) {
+        cmd.error("--value-schema requires --value");
+      }
+      const retry = (schemas?: Schemas): Promise<void> => {
+        checkSchemaOptions(cmd, schemas);
+        // The dry run and the change use the same bytes.
+        let corrected: Uint8Array | string | undefined;
+        return changeJobs(cmd, {
+          name: "retry",
+          async apply(client, selection, mode): Promise<JobChanges> {
+            corrected ??= isCorrected && schemas !== undefined
+              ? await encodeCorrection(client, selection, {
+                value,
+                schemas,
+                valueSchema,
+              })
+              : value;
+            return await client.queues.retryJobs(
+              {
+                ...selection,
+                ...(corrected !== undefined && { value: corrected }),
+              },
+              mode,
+            );
+          },
+          describeEffects: (changes, pause) =>
+            describeRetry(changes, { isCorrected, pause }),
+        });
+      };
+      return isCorrected ? withSchemas(cmd, retry) : retry();
     },
   );
 }

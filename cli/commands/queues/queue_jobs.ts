@@ -17,6 +17,7 @@ import { Option } from "../../options/commander.ts";
 import { escapeInvisible } from "../../../core/names.ts";
 import type { JobInfo, LogInfo } from "../../../net/client/mod.ts";
 import { commandLineOnly } from "../../options/options.ts";
+import type { DecodedFields } from "../records/record_decoder.ts";
 import { recordToJson } from "../records/record_json.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds, formatPastTime } from "../../text/times.ts";
@@ -335,8 +336,8 @@ function formatValue(value: Uint8Array): string {
 }
 
 /** Formats a job for --json. Its record has the format of `consume --json`. */
-export function jobToJson(job: JobInfo) {
-  const { offset, record } = job;
+export function jobToJson(job: JobInfo & DecodedFields) {
+  const { offset, record, decodedKey, decodedValue } = job;
   return {
     offset,
     state: job.state,
@@ -350,9 +351,15 @@ export function jobToJson(job: JobInfo) {
     ...job.hasRetryTime && { has_retry_time: true },
     letter: job.letter ?? null,
     value_bytes: job.valueBytes,
-    record: record === undefined
-      ? null
-      : JSON.parse(recordToJson({ ...record, offset, appendTimeMs: 0 })),
+    record: record === undefined ? null : JSON.parse(
+      recordToJson({
+        ...record,
+        offset,
+        appendTimeMs: 0,
+        decodedKey,
+        decodedValue,
+      }),
+    ),
     id: job.id ?? null,
     ...bytesToJson("result", job.result),
     stack: job.stack ?? null,
@@ -362,7 +369,7 @@ export function jobToJson(job: JobInfo) {
 }
 
 /** Returns a JSON field with text, or with the suffix "_base64" if the bytes are not UTF-8. */
-export function bytesToJson(name: string, bytes: Uint8Array | undefined) {
+function bytesToJson(name: string, bytes: Uint8Array | undefined) {
   if (bytes === undefined) return { [name]: null };
   return isUtf8(bytes)
     ? { [name]: Buffer.from(bytes).toString() }

@@ -1,4 +1,6 @@
 /** `proglog queues schedule`: lists, sets, runs and deletes schedules. */
+import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
+import type { NewRecord } from "../../../core/log/record/record.ts";
 import { escapeInvisible } from "../../../core/names.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { isRetriable } from "../../../core/outcomes.ts";
@@ -11,11 +13,13 @@ import {
   addOptions,
   type AnyCommand,
   Command,
+  type CommandWith,
   Option,
 } from "../../options/commander.ts";
 import {
   addClientOptions,
   type ClientOptions,
+  type ClientValues,
   commandLineOnly,
   defineCommand,
   readClientOptions,
@@ -32,15 +36,28 @@ import {
 import { formatTable } from "../../text/table.ts";
 import { formatPastTime } from "../../text/times.ts";
 import { formatInterval, parseDurationMs } from "../../text/units.ts";
-import {
-  bytesToJson,
-  formatTimeAndDistance,
-  formatValueCell,
-} from "./queue_jobs.ts";
+import { formatTimeAndDistance, formatValueCell } from "./queue_jobs.ts";
 import { readClusterTimeMs } from "../../shared/cluster_time.ts";
+import {
+  addRegistryOptions,
+  type RegistryValues,
+} from "../../options/registry_options.ts";
+import type { Schemas } from "../../schemas/types.ts";
+import { encodeRecordField } from "../../text/record_to_json.ts";
+import {
+  type DecodedFields,
+  RecordDecoder,
+  toDisplayBytes,
+} from "../records/record_decoder.ts";
+import { RecordEncoder } from "../records/record_encoder.ts";
+import { withSchemas } from "../records/registry.ts";
+import {
+  checkSchemaOptions,
+  schemaOptions,
+  type SchemaValues,
+} from "../records/schema_options.ts";
 
-/** Creates the `queues schedule` command. */
-export function scheduleCommand(): AnyCommand {
+function declareScheduleCommand() {
   const command = defineCommand("schedule", {
     summary: "list, set, run or delete the schedules that add jobs to a topic",
     examples: [
@@ -58,7 +75,15 @@ export function scheduleCommand(): AnyCommand {
     .argument("[value]", "the value of each job (default: empty)");
   const own = scheduleOptions();
   own.options.forEach(commandLineOnly);
-  return addOptions(addClientOptions(command), own).action(
+  const declared = addRegistryOptions(
+    addOptions(addClientOptions(command), own),
+  );
+  return addOptions(declared, schemaOptions());
+}
+
+/** Creates the `queues schedule` command. */
+export function scheduleCommand(): AnyCommand {
+  return declareScheduleCommand().action(
     async (topic, id, value, values, cmd) => {
       const { cron, timeZone, every: everyMs, missed, key } = values;
       const { skipOverlap, delete: isDelete, run: isRun } = values;
@@ -70,6 +95,8 @@ export function scheduleCommand(): AnyCommand {
         missed,
         key,
         skipOverlap,
+        values.keySchema,
+        values.valueSchema,
       ];
       const hasSettings = settings.some((setting) => setting !== undefined);
       const hasRule = (cron ?? everyMs) !== undefined;
@@ -88,7 +115,14 @@ export function scheduleCommand(): AnyCommand {
         if (id === undefined) {
           const schedules = await queues.schedules(topic);
           await warnOfIncompleteRestores(client, { name: topic });
-          return await printSchedules(schedules, options);
+          return await withSchemas(
+            cmd,
+            async (schemas) =>
+              printSchedules(
+                await decodeSchedules(schedules, schemas),
+                options,
+              ),
+          );
         }
         if (isRun) {
           const jobId = await queues.runSchedule(topic, id);
@@ -99,7 +133,7 @@ export function scheduleCommand(): AnyCommand {
             );
         }
         const overlap = !skipOverlap;
-        const schedule = { cron, timeZone, everyMs, missed, overlap, key };
+        const schedule = { cron, timeZone, everyMs, missed, overlap };
         const former = sets ? await findSchedule(queues, topic, id) : undefined;
         const dropped = [
           value === undefined && former?.value?.length && "value",
@@ -113,7 +147,7 @@ export function scheduleCommand(): AnyCommand {
           ? { changed: await queues.deleteSchedule(topic, id) }
           : await queues.putSchedule(topic, id, {
             ...schedule,
-            value: value ?? "",
+            ...await encodeJob(cmd, topic, { key, value: value ?? "" }),
           });
         if (dropped.length > 0) {
           printNotice(
@@ -132,6 +166,45 @@ export function scheduleCommand(): AnyCommand {
       });
     },
   );
+}
+
+/** A schedule with the results of decoding the key and the value of its jobs. */
+type DecodedSchedule = ScheduleInfo & DecodedFields;
+
+/** Returns the key and the value of a schedule's jobs, encoded if the topic has schemas. */
+function encodeJob(
+  command: CommandWith<RegistryValues & SchemaValues & ClientValues>,
+  topic: string,
+  { key, value }: { readonly key: string | undefined; readonly value: string },
+): Promise<NewRecord> {
+  return withSchemas(command, async (schemas) => {
+    checkSchemaOptions(command, schemas);
+    const encoder = await RecordEncoder.open(topic, {
+      ...command.opts(),
+      schemas,
+    });
+    const utf8 = new TextEncoder();
+    const job = {
+      value: utf8.encode(value),
+      ...(key !== undefined && { key: utf8.encode(key) }),
+    };
+    return await encoder.encode(job, "the schedule");
+  });
+}
+
+async function decodeSchedules(
+  schedules: readonly ScheduleInfo[],
+  schemas: Schemas | undefined,
+): Promise<readonly DecodedSchedule[]> {
+  if (schemas === undefined) return schedules;
+  const decoder = new RecordDecoder(schemas);
+  return await Array.fromAsync(schedules, async (schedule) => {
+    const { key = EMPTY_BYTES, value = EMPTY_BYTES } = schedule;
+    return {
+      ...schedule,
+      ...await decoder.decode({ key, value, headers: [] }),
+    };
+  });
 }
 
 /** Returns a schedule, unless it is missing or the caller cannot list it. */
@@ -184,14 +257,18 @@ function scheduleOptions() {
 }
 
 async function printSchedules(
-  schedules: readonly ScheduleInfo[],
+  schedules: readonly DecodedSchedule[],
   options: ClientOptions,
 ): Promise<void> {
   if (options.json) {
-    const items = schedules.map(({ value, key, ...info }) => ({
+    const items = schedules.map((
+      { value, key, decodedKey, decodedValue, ...info },
+    ) => ({
       ...info,
-      ...bytesToJson("value", value),
-      ...key && bytesToJson("key", key),
+      ...value
+        ? encodeRecordField("value", value, decodedValue)
+        : { value: null },
+      ...key && encodeRecordField("key", key, decodedKey),
     }));
     return printJson(toPlainJson({ schedules: items }));
   }
@@ -209,7 +286,7 @@ async function printSchedules(
   formatTable([headings, ...rows]).forEach(printEscaped);
 }
 
-function toRow(info: ScheduleInfo, nowMs: number): string[] {
+function toRow(info: DecodedSchedule, nowMs: number): string[] {
   const { id, cron, timeZone = "UTC", everyMs = 0, error } = info;
   return [
     id,
@@ -217,7 +294,11 @@ function toRow(info: ScheduleInfo, nowMs: number): string[] {
     info.lastMs ? formatPastTime(info.lastMs, nowMs) : "never",
     `${formatRun(info.nextMs, nowMs)}${error ? `: ${error}` : ""}`,
     info.author ?? "-",
-  ].map(escapeInvisible).concat(formatValueCell(info.value) || "-");
+  ].map(escapeInvisible).concat(
+    formatValueCell(
+      info.value && toDisplayBytes(info.value, info.decodedValue),
+    ) || "-",
+  );
 }
 
 function formatRun(timeMs: number | undefined, nowMs: number): string {

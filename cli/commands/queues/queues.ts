@@ -2,7 +2,11 @@
  * `proglog queues`: lists work queues and their jobs, and shows one job. The
  * subcommands that change jobs are in queue_changes.ts.
  */
-import { type AnyCommand, Option } from "../../options/commander.ts";
+import {
+  type AnyCommand,
+  type CommandWith,
+  Option,
+} from "../../options/commander.ts";
 import { assert } from "../../../core/assert.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
@@ -37,6 +41,11 @@ import {
   printJson,
   printNotice,
 } from "../../terminal/output.ts";
+import {
+  addRegistryOptions,
+  type RegistryValues,
+} from "../../options/registry_options.ts";
+import { type JobDecoder, withJobDecoder } from "./job_schemas.ts";
 import { discardCommand, retryCommand } from "./queue_changes.ts";
 import { pauseCommand, resumeCommand } from "./queue_pause.ts";
 import {
@@ -159,13 +168,13 @@ function jobsCommand(): AnyCommand {
     "--state <state>",
     "only jobs in this state; done lists recent results, newest first (default: all open jobs)",
   ).choices([...UNFINISHED_JOB_STATES, "done"]);
-  return defineJobCommand("jobs", {
+  return addRegistryOptions(defineJobCommand("jobs", {
     summary: "list the jobs of a queue",
     examples: [
       "proglog queues jobs jobs",
       "proglog queues jobs jobs --queue mail --state running",
     ],
-  })
+  }))
     .addOption(commandLineOnly(state))
     .addOption(limitOption("maximum number of jobs"))
     .action((_, { state, limit }, cmd) =>
@@ -180,10 +189,10 @@ function jobsCommand(): AnyCommand {
 }
 
 function failuresCommand(): AnyCommand {
-  return defineJobCommand("failures", {
+  return addRegistryOptions(defineJobCommand("failures", {
     summary: "list the jobs that wait for a retry or are dead, with reasons",
     examples: ["proglog queues failures jobs --queue mail"],
-  })
+  }))
     .addOption(limitOption("maximum number of jobs in each of the two states"))
     .action((_, { limit }, cmd) =>
       showJobs(cmd, {
@@ -202,13 +211,13 @@ function showCommand(): AnyCommand {
     "with --id: wait for the job to finish; exit with 0 if it is done, 3 if it is dead or canceled, and 1 if it is still open",
     parseDurationMs,
   );
-  return defineJobCommand("show", {
+  return addRegistryOptions(defineJobCommand("show", {
     summary: "show the state, the record and the result of one job",
     examples: [
       "proglog queues show jobs 42",
       "proglog queues show jobs --id order-42 --wait 5m",
     ],
-  })
+  }))
     .argument("[offset]", "the offset of the job in its partition; or use --id")
     .addOption(letterOption())
     .addOption(commandLineOnly(id))
@@ -223,17 +232,18 @@ function showCommand(): AnyCommand {
         cmd.error("--wait requires --id");
       }
       const options = readClientOptions(cmd);
-      await withClient(options, async (client) => {
+      await withJobClient(cmd, async (client, decode) => {
         const queues = await resolveQueues(client, selection);
         const [first] = queues;
         assert(first !== undefined, "a selection has a queue");
         const { queue } = first;
-        const job = id === undefined
+        const stored = id === undefined
           ? await client.queues.job({ log: first.log, queue, offset, isLetter })
           : await waitForJob(client, { log: selection.name, queue, id }, {
             waitMs: wait ?? 0,
             timeoutMs: options.timeoutMs,
           });
+        const job = (await decode([stored]))[0]!;
         const info = queues.find(({ log }) => log === job.log) ?? first;
         if (["ready", "blocked", "retrying"].includes(job.state)) {
           warnOfAbsentWorkers([info]);
@@ -250,6 +260,24 @@ function showCommand(): AnyCommand {
         if (wait !== undefined) throwUnlessSucceeded(job);
       });
     });
+}
+
+/** A command that prints the records of jobs. */
+type ListingCommand = CommandWith<
+  ReturnType<JobCommand["opts"]> & RegistryValues
+>;
+
+/** Calls `use` with a client, and with the decoder of the command's registry. */
+function withJobClient(
+  command: ListingCommand,
+  use: (client: ProglogClient, decode: JobDecoder) => Promise<void>,
+): Promise<void> {
+  const options = readClientOptions(command);
+  return withJobDecoder(
+    command,
+    options,
+    (decode) => withClient(options, (client) => use(client, decode)),
+  );
 }
 
 /** Describes the logs from which some jobs of a queue have their append times. */
@@ -357,11 +385,14 @@ interface JobQuery {
 }
 
 /** Prints the jobs of a queue, with one listing for each partition. */
-async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
+async function showJobs(
+  command: ListingCommand,
+  query: JobQuery,
+): Promise<void> {
   const selection = readSelection(command);
   const options = readClientOptions(command);
   const skewMs = options.json ? 0 : await readListingSkewMs(options);
-  await withClient(options, async (client) => {
+  await withJobClient(command, async (client, decode) => {
     const listed: (readonly JobInfo[])[] = [];
     const queues = await selectQueues(client, selection);
     if (query.states.some((state) => state !== "done" && state !== "dead")) {
@@ -377,7 +408,8 @@ async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
       const emptyMessage = isOneOfSeveral(place) && !hasHeading
         ? `${query.emptyMessage} in ${describePartition(place)}`
         : query.emptyMessage;
-      const listing = await listJobs(client, info, query);
+      const stored = await listJobs(client, info, query);
+      const listing = { ...stored, jobs: await decode(stored.jobs) };
       const isTable = !options.json && listing.jobs.length > 0;
       const logs = isTable
         ? await describeJobLogs(client, info, listing.jobs)

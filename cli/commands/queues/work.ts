@@ -22,7 +22,17 @@ import type {
 import { getHostName } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { retryAtStartup } from "../../shared/outages.ts";
-import { findOutputTarget, outputOption } from "../records/exec_output.ts";
+import { addRegistryOptions } from "../../options/registry_options.ts";
+import type { Schemas } from "../../schemas/types.ts";
+import {
+  checkOutputSchemas,
+  findOutputTarget,
+  outputOption,
+  withEncoder,
+} from "../records/exec_output.ts";
+import { RecordDecoder } from "../records/record_decoder.ts";
+import { withSchemas } from "../records/registry.ts";
+import { schemaOptions } from "../records/schema_options.ts";
 import { JobRunner, POSTPONE_EXIT_CODE } from "./job_runner.ts";
 import {
   addClientOptions,
@@ -58,7 +68,10 @@ import {} from "../../../core/text/vocabulary.ts";
 export function workCommand(): AnyCommand {
   return declareWorkCommand().action(async (log, { partition }, cmd) => {
     if (partition !== undefined) await usePartitionLog(cmd);
-    await work(readSource(log, cmd), cmd);
+    await withSchemas(
+      cmd,
+      (schemas) => work(readSource(log, cmd), cmd, schemas),
+    );
   });
 }
 
@@ -108,7 +121,7 @@ Signals:
     `if a command exits with ${POSTPONE_EXIT_CODE}, run its job again after this time without using an attempt`,
     parseDurationMs,
   ).conflicts("requeue");
-  return addOptions(addClientOptions(command), settingOptions())
+  const worker = addOptions(addClientOptions(command), settingOptions())
     .addOption(commandLineOnly(logOption()))
     .addOption(
       topicOption("take the jobs of all partitions of this topic", []),
@@ -155,6 +168,7 @@ Signals:
       "run the dead jobs of all queues of the topic again, and exit",
       false,
     );
+  return addOptions(addRegistryOptions(worker), schemaOptions("with --to: "));
 }
 
 /** The log or the topic whose records are the jobs. */
@@ -180,8 +194,13 @@ function readSource(
   return command.error("specify one topic, as an argument or with --topic");
 }
 
-async function work(source: Source, command: WorkCommand): Promise<void> {
+async function work(
+  source: Source,
+  command: WorkCommand,
+  schemas: Schemas | undefined,
+): Promise<void> {
   const options = command.opts();
+  checkOutputSchemas(command, schemas);
   if (options.requeue) return await runRequeue(source, command);
   const { exec, to, queue, storeResult: storesResults = false } = options;
   const { fallback: fallbackTopics = [] } = options;
@@ -226,7 +245,8 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
     command: exec,
     timeoutMs: options.jobTimeout,
     shutdown,
-    target,
+    target: target && await withEncoder(target, { ...options, schemas }),
+    decoder: schemas && new RecordDecoder(schemas),
     storesResults,
     postponeMs: options.postpone,
   });

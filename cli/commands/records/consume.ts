@@ -1,5 +1,5 @@
 /**
- * `proglog consume`: prints the records of a log or a topic as lines, raw bytes,
+ * `proglog consume`: prints the records of a log or of topics as lines, raw bytes,
  * JSON, a table or a custom format.
  */
 import { onSignal } from "../../../net/os/process.ts";
@@ -24,6 +24,7 @@ import { consumeFromCursor, parseAckEvery } from "./consume_cursor.ts";
 import { printTranslated, type TranslateOptions } from "./consume_translate.ts";
 import {
   addClientOptions,
+  type ClientOptions,
   commandLineOnly,
   defineCommand,
   readClientOptions,
@@ -51,7 +52,20 @@ import {
   followTopicUntil,
   type WaitOptions,
 } from "./consume_until.ts";
-import { outputOption } from "./exec_output.ts";
+import {
+  parseTopicSelection,
+  readTopics,
+  selectsSeveral,
+  type TopicSelection,
+} from "./consume_topics.ts";
+import { checkOutputSchemas, outputOption } from "./exec_output.ts";
+import { KeyFilter } from "./key_filter.ts";
+import { RecordDecoder } from "./record_decoder.ts";
+import { RegistryHint, withSchemas } from "./registry.ts";
+import { schemaOptions } from "./schema_options.ts";
+import { addRegistryOptions } from "../../options/registry_options.ts";
+import type { Schemas } from "../../schemas/types.ts";
+import { measureClusterSkewMs } from "../../shared/cluster_time.ts";
 import { parseFormat } from "./record_format.ts";
 import {
   findTimeLimit,
@@ -62,6 +76,7 @@ import {
 import { RecordTable, SAFE_LINES } from "./record_table.ts";
 import {
   type HeaderFilter,
+  type PrintableBatch,
   Printer,
   type PrintOptions,
 } from "./record_printer.ts";
@@ -73,7 +88,18 @@ type StartPosition = Required<Pick<ConsumeRange, "start" | "offset">>;
 
 /** Creates the `proglog consume` command. */
 export function consumeCommand(): AnyCommand {
-  return declareConsumeCommand().action((_, cmd) => consume(cmd));
+  const command = declareConsumeCommand();
+  // A script may override --topic by repeating it, so a repetition cannot add a topic.
+  const topics = new Set<string>();
+  command.on("option:topic", (topic: string) => topics.add(topic));
+  return command.action((_, cmd) => {
+    if (topics.size > 1) {
+      printNotice(
+        `to read all of these topics, use --topic '${[...topics].join(",")}'`,
+      );
+    }
+    return withSchemas(cmd, (schemas) => consume(cmd, schemas));
+  });
 }
 
 type ConsumeValues = OptionsOf<typeof declareConsumeCommand>;
@@ -87,6 +113,8 @@ function declareConsumeCommand() {
       "proglog consume --offset -10 --follow --table",
       "proglog consume --since 1h --json | jq .value",
       "proglog consume --topic orders --offset -10 --table",
+      "proglog consume --topic 'orders-*,refunds' --follow --json",
+      "proglog consume --topic orders --schema-registry http://registry:8081",
       "proglog consume --key anna --header trace=4f2a --follow",
       "proglog consume --since 08:00 --until 08:30 --format '%o %t %k %v\\n'",
       "proglog consume --translate 'protoc --decode=Order order.proto'",
@@ -100,7 +128,7 @@ function declareConsumeCommand() {
     .addOption(logOption().default("default"))
     .addOption(
       topicOption(
-        'topic to read: all partitions, in the order of their append times (default: "default")',
+        'topic to read: all partitions, in the order of their append times; or several topics, as in a,b or orders-* (default: "default")',
       ),
     )
     .addOption(
@@ -168,20 +196,24 @@ function declareConsumeCommand() {
         (text) => parseWholeNumber(text, { min: 1, max: 2 ** 53 - 1 }),
       ),
     );
-  return addOptions(addOptions(reader, formatOptions()), cursorOptions());
+  const printer = addOptions(
+    addOptions(reader, formatOptions()),
+    cursorOptions(),
+  );
+  return addOptions(addRegistryOptions(printer), schemaOptions("with --to: "));
 }
 
 /** Declares the options that determine how a record is printed. */
 function formatOptions() {
   return new Command()
     .addOption(
-      new Option("--raw", "print values without separators")
+      new Option("--raw", "print the stored values without separators")
         .default(false).conflicts("json"),
     )
     .addOption(
       valueOption(
         "--format <text>",
-        "format of a record: %o offset, %p partition, %t time, %k key, %v value, %h headers, %S size, \\n newline",
+        "format of a record: %n topic, %o offset, %p partition, %t time, %k key, %v value, %h headers, %S size, \\n newline",
         parseFormat,
       ).conflicts(["json", "raw"]),
     )
@@ -192,7 +224,7 @@ function formatOptions() {
       commandLineOnly(
         valueOption(
           "--translate <command>",
-          "command that converts each value for printing, from stdin to stdout",
+          "command that converts each stored value for printing, from stdin to stdout",
           parseText,
         ).conflicts("exec"),
       ),
@@ -239,14 +271,18 @@ function cursorOptions() {
 /** Creates the printer that the output options select. */
 function createPrinter(
   command: ConsumeCommand,
+  schemas: Schemas | undefined,
   limit: TimeLimit = NO_TIME_LIMIT,
 ): Printer {
-  const { count, key, header, to } = command.opts();
+  const { count, key, header, to, topic, log, exec } = command.opts();
   return new Printer({
     format: selectFormat(command.opts()),
     // A transform counts its commits, because it may render a record twice.
     countMax: to === undefined ? count ?? Infinity : Infinity,
-    key: key === undefined ? undefined : new TextEncoder().encode(key),
+    key: key === undefined ? undefined : new KeyFilter(key),
+    topic: topic ?? log,
+    decoder: schemas && new RecordDecoder(schemas),
+    hint: exec === undefined ? new RegistryHint(command) : undefined,
     headers: header,
     ...limit,
   });
@@ -257,19 +293,42 @@ function selectFormat(options: ConsumeValues): PrintOptions["format"] {
   const isOnTerminal = isTerminal("stdout") && exec === undefined;
   if (format !== undefined) return isOnTerminal ? format.toSafe() : format;
   if (table) {
-    return new RecordTable(isOnTerminal ? terminalSize().columns : Infinity);
+    return new RecordTable(isOnTerminal ? terminalSize().columns : Infinity, {
+      showsTopic: selectsSeveral(options.topic),
+    });
   }
   if (json) return isOnTerminal ? "safe_json" : "json";
   if (raw) return "raw";
   return isOnTerminal ? SAFE_LINES : "lines";
 }
 
-async function consume(command: ConsumeCommand): Promise<void> {
+/** Returns the topics of --topic, if it is a list or a prefix and the other options allow it. */
+function readTopicSelection(
+  command: ConsumeCommand,
+): TopicSelection | undefined {
+  const { topic, partition, cursor, group } = command.opts();
+  if (!selectsSeveral(topic)) return undefined;
+  for (const [name, value] of Object.entries({ partition, cursor, group })) {
+    if (value === undefined) continue;
+    command.error(
+      `--${name} requires one topic, but --topic is a list or a prefix`,
+    );
+  }
+  const parsed = parseTopicSelection(topic);
+  return parsed.ok ? parsed.value : command.error(parsed.message);
+}
+
+async function consume(
+  command: ConsumeCommand,
+  schemas: Schemas | undefined,
+): Promise<void> {
   const options = command.opts();
   checkPartitionOption(command);
   if (options.to !== undefined && options.exec === undefined) {
     command.error("--to requires --exec; to copy records, use `proglog copy`");
   }
+  checkOutputSchemas(command, schemas);
+  const selection = readTopicSelection(command);
   const { group, translate } = options;
   const cursor = group === undefined ? options.cursor : toCursorName(group);
   if (cursor !== undefined) {
@@ -288,15 +347,28 @@ async function consume(command: ConsumeCommand): Promise<void> {
       exec: options.exec,
       execBatch: options.execBatch,
       to: options.to,
+      encoding: { ...options, schemas },
       ackEvery: options.ackEvery,
       reconnectTimeoutMs: readReconnectTimeoutMs(command),
-    }, createPrinter(command));
+    }, createPrinter(command, schemas));
   }
   if (options.exec !== undefined) {
     command.error(
       "--exec requires --cursor, which tracks the processed records",
     );
   }
+  await consumeRange(command, { schemas, selection });
+}
+
+/** Prints the records that the options select, without a cursor. */
+async function consumeRange(
+  command: ConsumeCommand,
+  { schemas, selection }: {
+    readonly schemas: Schemas | undefined;
+    readonly selection: TopicSelection | undefined;
+  },
+): Promise<void> {
+  const options = command.opts();
   const stop = new AbortController();
   const removeSignalHandler = onSignal(["SIGINT"], () => stop.abort());
   const stopWatchingStdout = options.follow
@@ -315,7 +387,7 @@ async function consume(command: ConsumeCommand): Promise<void> {
   }
   const progress = options.follow ? undefined : createProgress(options);
   try {
-    const { log, topic, follow, consistency } = options;
+    const { log, topic, follow, consistency, translate } = options;
     const reconnectTimeoutMs = readReconnectTimeoutMs(command);
     const range = {
       ...from,
@@ -331,12 +403,16 @@ async function consume(command: ConsumeCommand): Promise<void> {
       readsFromAddrs: consistency === "local",
     };
     await withClient(connection, async (client, onWarning) => {
-      const limit = await findTimeLimit(client, topic ?? log, {
+      const times = {
         sinceMs: from.start === "time" ? Number(from.offset) : undefined,
         untilMs: options.until,
         connection,
-      });
-      const printer = createPrinter(command, limit);
+      };
+      // Each of several topics has its own limit.
+      const limit = selection === undefined
+        ? await findTimeLimit(client, topic ?? log, times)
+        : { ...NO_TIME_LIMIT, sinceMs: times.sinceMs };
+      const printer = createPrinter(command, schemas, limit);
       const translation = translate === undefined
         ? undefined
         : { command: translate, printer, shutdown };
@@ -347,9 +423,13 @@ async function consume(command: ConsumeCommand): Promise<void> {
         printer,
         translation,
         progress,
+        decodesKeys: schemas !== undefined,
       };
+      if (selection !== undefined) {
+        return printTopics(client, { ...task, selection, connection });
+      }
       return topic !== undefined
-        ? printTopic(client.topic(topic), task)
+        ? printPages(readPages(client.topic(topic), task), task)
         : withTopicWarning(
           client,
           { log, command: `proglog consume --topic ${log}` },
@@ -373,6 +453,7 @@ interface PrintTask {
   readonly printer: Printer;
   readonly translation: TranslateOptions | undefined;
   readonly progress: Progress | undefined;
+  readonly decodesKeys: boolean;
 }
 
 async function printLog(
@@ -384,6 +465,7 @@ async function printLog(
     printer,
     translation,
     progress,
+    decodesKeys,
   }: PrintTask,
 ): Promise<void> {
   const logRange = {
@@ -391,8 +473,8 @@ async function printLog(
     log,
     appendTimes: printer.appendTimes,
     // With --until, filter by key on the client: the first later record
-    // ends the read, whatever its key.
-    ...(key !== undefined && until === undefined && { key }),
+    // ends the read, whatever its key. An agent cannot compare decoded keys.
+    ...(key !== undefined && until === undefined && !decodesKeys && { key }),
   };
   const batches = range.follow && until !== undefined
     ? followLogUntil(client, logRange, until - limit.skewMs)
@@ -401,29 +483,74 @@ async function printLog(
     const printedBefore = printer.printedCount;
     const isFinished = translation
       ? await printTranslated([batch], translation)
-      : printer.print(batch);
+      : await printer.print(batch);
     progress?.add(printer.printedCount - printedBefore);
     if (isFinished) return;
   }
 }
 
-async function printTopic(
-  topic: TopicClient,
-  { options, limit, range, printer, translation, progress }: PrintTask,
+/** Prints the records of several topics. */
+async function printTopics(
+  client: ProglogClient,
+  task: PrintTask & {
+    readonly selection: TopicSelection;
+    readonly connection: ClientOptions;
+  },
 ): Promise<void> {
+  const { range, selection, connection, limit: { sinceMs } } = task;
+  const { until: untilMs } = task.options;
+  const skewMs = untilMs === undefined
+    ? 0
+    : await measureClusterSkewMs(connection);
+  const times = { sinceMs, untilMs, skewMs, connection };
+  const pages = readTopics({
+    ...range,
+    client,
+    connection,
+    selection,
+    followUntilMs: range.follow ? (untilMs ?? Infinity) - skewMs : undefined,
+    async *read(topic, { isNew, signal }) {
+      const limit = await findTimeLimit(client, topic, times);
+      const topicRange = {
+        ...range,
+        ...(isNew && { start: "earliest", offset: 0 } as const),
+        signal,
+        onWithheld: (count: number) => printWithheldNotice(topic, count),
+      };
+      const { timestampMaxMs } = limit;
+      const topicTask = { ...task, limit, range: topicRange };
+      for await (const page of readPages(client.topic(topic), topicTask)) {
+        yield page.map((batch) => ({ ...batch, topic, timestampMaxMs }));
+      }
+    },
+  });
+  await printPages(pages, task);
+}
+
+/** Returns the pages of a topic within the time limit. */
+function readPages(
+  topic: TopicClient,
+  { options, limit, range }: PrintTask,
+): AsyncIterable<readonly PrintableBatch[]> {
   const { partition: partitions, until } = options;
   const topicRange = { ...range, ...(partitions && { partitions }) };
   const allPages = range.follow && until !== undefined
     ? followTopicUntil(topic, topicRange, until - limit.skewMs)
     : topic.pages(topicRange);
-  const pages = limit.untilMs === Infinity
+  return limit.untilMs === Infinity
     ? allPages
     : takeUntil(allPages, { topic, range: topicRange, limit });
+}
+
+async function printPages(
+  pages: AsyncIterable<readonly PrintableBatch[]>,
+  { printer, translation, progress }: PrintTask,
+): Promise<void> {
   for await (const page of pages) {
     const printedBefore = printer.printedCount;
     const isFinished = translation
       ? await printTranslated(page, translation)
-      : printer.printAll(page);
+      : await printer.printAll(page);
     progress?.add(printer.printedCount - printedBefore);
     if (isFinished) return;
   }

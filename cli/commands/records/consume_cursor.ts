@@ -23,10 +23,11 @@ import {
 import { execForBatch, type ExecOptions } from "./consume_exec.ts";
 import { transformUntilStopped } from "./consume_transform.ts";
 import { translateBatch, type TranslateOptions } from "./consume_translate.ts";
-import { findOutputTarget } from "./exec_output.ts";
+import { findOutputTarget, withEncoder } from "./exec_output.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { withTopicWarning } from "../../shared/topic_option.ts";
 import { printNotice } from "../../terminal/output.ts";
+import type { EncodingOptions } from "./record_encoder.ts";
 import type { PrintableBatch, Printer } from "./record_printer.ts";
 import { listenForShutdown } from "../../shared/shutdown.ts";
 import {
@@ -78,6 +79,8 @@ interface CursorOptions {
   readonly execBatch: number | undefined;
   /** The log or topic that receives the output of the command. */
   readonly to: string | undefined;
+  /** The registry and the schemas that encode that output. */
+  readonly encoding: EncodingOptions;
   readonly ackEvery: AckEvery | undefined;
   readonly reconnectTimeoutMs: number;
 }
@@ -172,13 +175,14 @@ async function runTask(
       },
     );
   }
-  const target = await retryAtStartup(
+  const found = await retryAtStartup(
     client,
     () =>
       findOutputTarget(client, to, topic === undefined ? { log } : { topic }),
     { signal: stop, onWait, reconnectTimeoutMs },
   );
-  if (target === undefined) return;
+  if (found === undefined) return;
+  const target = await withEncoder(found, task.options.encoding);
   try {
     await transformUntilStopped(
       (limits, handler) => source.transform({ ...options, ...limits }, handler),
@@ -305,7 +309,7 @@ async function processRecords(
       : task.translation &&
         translateBatch({ ...batch, count }, task.translation);
     if (results === undefined) {
-      task.printer.print(batch);
+      await task.printer.print(batch);
       const nextOffset = recordOffset(batch, count - 1) + 1;
       acks.markProcessed({ partition, nextOffset, count });
     } else {

@@ -4,7 +4,7 @@
  */
 import { ProglogError } from "../../../core/errors.ts";
 import { offsetAfter } from "../../../core/log/record/batch_offsets.ts";
-import { RecordCursor } from "../../../core/log/record/record_walk.ts";
+import { decodeRecord } from "../../../core/log/record/record_walk.ts";
 import {
   describeExit,
   isStartFailure,
@@ -12,6 +12,7 @@ import {
   type ShellOptions,
   type ShellResult,
 } from "../../../net/os/shell.ts";
+import type { RecordDecoder } from "./record_decoder.ts";
 import type { PrintableBatch, Printer } from "./record_printer.ts";
 import { recordVariables } from "./record_variables.ts";
 import { splitBatch } from "./split_batch.ts";
@@ -21,7 +22,7 @@ import type { Shutdown } from "../../shared/shutdown.ts";
 export interface ExecOptions {
   readonly command: string;
   /**
-   * Maximum number of records per run. If undefined, each run receives the raw
+   * Maximum number of records per run. If undefined, each run receives the
    * value of one record.
    */
   readonly batchCountMax: number | undefined;
@@ -55,8 +56,9 @@ export async function* execForBatch(
     const nextOffset = offsetAfter(subBatch);
     const result = await runForRecords(command, subBatch, {
       ...(shutdown && { terminate: shutdown.terminate, kill: shutdown.kill }),
-      ...(batchCountMax !== undefined && { input: printer.render(subBatch) }),
-    });
+      ...(batchCountMax !== undefined &&
+        { input: await printer.render([subBatch]) }),
+    }, printer.decoder);
     const hasSucceeded = result.code === 0 && !result.wasTerminated;
     const failure = hasSucceeded
       ? undefined
@@ -66,25 +68,25 @@ export async function* execForBatch(
   }
 }
 
-/** Runs a command for a batch. By default, its input is the value of the first record. */
-export function runForRecords(
+/**
+ * Runs a command for a batch. By default, its input is the value of the first record, as
+ * JSON if `decoder` can decode it.
+ */
+export async function runForRecords(
   command: string,
-  { partition, baseOffset, count, records }: PrintableBatch,
+  { topic, partition, baseOffset: offset, count, records }: PrintableBatch,
   options: Partial<ShellOptions>,
+  decoder?: RecordDecoder,
 ): Promise<ShellResult> {
-  const firstRecord = new RecordCursor(records);
-  firstRecord.next();
+  const first = decodeRecord(records, 0);
+  const place = { topic, partition, offset };
+  const { key, value } = await decoder?.toText(first, place) ?? first;
+  const isTombstone = first.tombstone === true;
   // Do not detach the command from the terminal: it may prompt for input, as
   // psql does.
-  return runShell(command, {
-    input: records.subarray(firstRecord.valueStart, firstRecord.valueEnd),
-    env: recordVariables({
-      partition,
-      offset: baseOffset,
-      count,
-      key: records.subarray(firstRecord.keyStart, firstRecord.keyEnd),
-      isTombstone: firstRecord.isTombstone,
-    }),
+  return await runShell(command, {
+    input: value,
+    env: recordVariables({ ...place, count, key, isTombstone }),
     ...options,
   });
 }

@@ -2,7 +2,6 @@
  * `proglog consume --cursor --exec --to`: runs a command for each record or batch,
  * and commits its output together with the cursor.
  */
-import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import { ATOMIC_WRITE_PARTS_MAX } from "../../../core/limits.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import type {
@@ -70,8 +69,8 @@ async function processBatch(
   const output = new CommandOutput(task.target);
   const runs = Map.groupBy(records, ({ partition }) => partition);
   for (const run of runs.values()) {
-    const key = task.batchCountMax === undefined ? run[0]!.key : EMPTY_BYTES;
-    output.add(await runCommand(run, task), key);
+    const source = task.batchCountMax === undefined ? run[0] : undefined;
+    await output.add(await runCommand(run, task), source);
   }
   return output.appends;
 }
@@ -80,14 +79,15 @@ async function runCommand(
   records: readonly InputRecord[],
   { command, batchCountMax, printer, shutdown }: TransformTask,
 ): Promise<ShellResult> {
-  const { partition, offset, key, value, tombstone } = records[0]!;
+  const first = records[0]!;
+  const { partition, offset, tombstone } = first;
+  const { key, value } =
+    await printer.decoder?.toText(first, { partition, offset }) ?? first;
   const isBatch = batchCountMax !== undefined;
   const result = await runShell(command, {
     ...CAPTURE_OUTPUT,
     ...(shutdown && { terminate: shutdown.terminate, kill: shutdown.kill }),
-    input: isBatch
-      ? concatBytes(records.map((record) => printer.render(toBatch(record))))
-      : value,
+    input: isBatch ? await printer.render(records.map(toBatch)) : value,
     env: recordVariables({
       partition,
       offset,

@@ -1,6 +1,7 @@
 /**
  * `proglog consume --translate`: passes each value through a command, and prints the
- * record with the command's output as its value.
+ * record with the command's output as its value. The command gets the stored bytes, also
+ * with a schema registry, because it takes the place of the decoder.
  */
 import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -42,13 +43,13 @@ export async function* translateBatch(
 ): AsyncGenerator<ExecResult, void, undefined> {
   const { printer } = options;
   for (const single of splitBatch(batch, 1)) {
-    if (!printer.selectsFirst(single)) continue;
+    if (!await printer.selectsFirst(single)) continue;
     const translated = await translateRecord(single, options);
     const processed = { nextOffset: offsetAfter(single), count: 1 };
     if (translated instanceof ProglogError) {
       return yield { ...processed, failure: translated };
     }
-    printer.print(translated);
+    await printer.print(translated);
     yield { ...processed, failure: undefined };
   }
 }
@@ -96,14 +97,15 @@ async function translateRecord(
     flags: cursor.flags,
     value,
   };
-  return { ...single, records: encodeRecords([record]) };
+  return { ...single, records: encodeRecords([record]), isTranslated: true };
 }
 
 function translationError(
   result: ShellResult,
-  { partition, baseOffset }: PrintableBatch,
+  { topic, partition, baseOffset }: PrintableBatch,
 ): ProglogError {
-  const place = partition === undefined ? "" : ` of partition ${partition}`;
+  const place = (partition === undefined ? "" : ` of partition ${partition}`) +
+    (topic === undefined ? "" : ` of topic ${topic}`);
   const reason = result.output === "too_large"
     ? `printed more than ${formatMiB(OUTPUT_BYTES_MAX)}`
     : describeExit(result);

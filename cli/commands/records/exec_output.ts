@@ -16,11 +16,25 @@ import { REQUEST_RECORDS_MAX } from "../../../net/rpc/log_messages.ts";
 import { commandLineOnly, valueOption } from "../../options/options.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { parseText } from "../../text/units.ts";
+import type { CommandWith } from "../../options/commander.ts";
+import type { Schemas } from "../../schemas/types.ts";
+import type { StoredRecord } from "./record_decoder.ts";
+import { type EncodingOptions, RecordEncoder } from "./record_encoder.ts";
+import { isBlank } from "./record_json.ts";
+import { checkSchemaOptions, type SchemaValues } from "./schema_options.ts";
 import type { Line } from "./line_splitter.ts";
 import { detectLayout } from "./text_input.ts";
 
 /** The log or the topic that receives the output of commands. */
-export type OutputTarget = Pick<TransactionAppend, "log" | "topic">;
+export interface OutputTarget extends OutputSource {
+  /** The topic whose subjects apply, if the target is one of its partitions. */
+  readonly owner?: string;
+  /** The encoder of the output, if there is a schema registry. */
+  readonly encoder?: RecordEncoder | undefined;
+}
+
+/** A log or a topic. */
+type OutputSource = Pick<TransactionAppend, "log" | "topic">;
 
 /** The options of `runShell` that capture as much output as a transaction can hold. */
 export const CAPTURE_OUTPUT = { outputBytesMax: ATOMIC_WRITE_BYTES_MAX };
@@ -41,7 +55,7 @@ export function outputOption() {
 export async function findOutputTarget(
   client: ProglogClient,
   name: string,
-  source: OutputTarget,
+  source: OutputSource,
 ): Promise<OutputTarget> {
   const { topic = name } = await client.logs.describe(name);
   // A log can be a partition of the topic on the other side.
@@ -60,9 +74,33 @@ export async function findOutputTarget(
     return { topic: name };
   } catch (error) {
     // A log that is not a topic is a partition of one.
-    if (isProglogError(error, "not_found")) return { log: name };
+    if (isProglogError(error, "not_found")) return { log: name, owner: topic };
     throw error;
   }
+}
+
+/** Adds the encoder of its topic to a target, if there is a registry. */
+export async function withEncoder(
+  target: OutputTarget,
+  options: EncodingOptions,
+): Promise<OutputTarget> {
+  if (options.schemas === undefined) return target;
+  const topic = target.topic ?? target.owner!;
+  return { ...target, encoder: await RecordEncoder.open(topic, options) };
+}
+
+/** Exits with a usage error if a command selects a schema for output that it lacks. */
+export function checkOutputSchemas(
+  command: CommandWith<SchemaValues & { to?: string | undefined }>,
+  schemas: Schemas | undefined,
+): void {
+  const { to, keySchema, valueSchema } = command.opts();
+  if (to === undefined && (keySchema ?? valueSchema) !== undefined) {
+    command.error(
+      "--key-schema and --value-schema require --to: a record that is read names its own schema",
+    );
+  }
+  checkSchemaOptions(command, schemas);
 }
 
 /** The output of the commands of one transaction. */
@@ -78,21 +116,33 @@ export class CommandOutput {
   /** The appends that store the output in the target. */
   get appends(): TransactionAppend[] {
     const records = this.#records;
-    return records.length === 0 ? [] : [{ ...this.#target, records }];
+    const { owner: _owner, encoder: _encoder, ...target } = this.#target;
+    return records.length === 0 ? [] : [{ ...target, records }];
   }
 
   /**
    * Adds a record for each line that a command printed, splitting lines like
-   * `proglog produce`. Throws `too_large` or `invalid_argument`.
+   * `proglog produce`. The records get the key of `source`. Throws `too_large` or
+   * `invalid_argument`, or the error of the registry.
    */
-  add({ output = EMPTY_BYTES }: ShellResult, key: Uint8Array): void {
+  async add(
+    { output = EMPTY_BYTES }: ShellResult,
+    source?: StoredRecord,
+  ): Promise<void> {
     if (output === "too_large") throw outputTooLargeError();
+    const { encoder } = this.#target;
+    const keyed = source && await encoder?.inheritKey(source) ||
+      { key: source?.key ?? EMPTY_BYTES };
+    let number = 0;
     for (const { bytes, start, end } of splitLines(output)) {
-      this.#sizeBytes += key.length + end - start;
-      const count = this.#records.push({
-        key,
-        value: bytes.subarray(start, end),
-      });
+      const value = bytes.subarray(start, end);
+      number += 1;
+      if (encoder?.encodesValues && isBlank(value)) continue;
+      const plain = { ...keyed, value };
+      const subject = `line ${number} of the command's output`;
+      const record = await encoder?.encode(plain, subject) ?? plain;
+      this.#sizeBytes += (record.key?.length ?? 0) + record.value.length;
+      const count = this.#records.push(record);
       if (
         this.#sizeBytes > ATOMIC_WRITE_BYTES_MAX || count > REQUEST_RECORDS_MAX
       ) throw outputTooLargeError();

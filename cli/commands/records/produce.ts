@@ -2,6 +2,8 @@
  * `proglog produce`: appends arguments, files or the lines of stdin to a log or a
  * topic. Offsets are printed only after they are acknowledged.
  */
+import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
+import { TOMBSTONE_FLAG } from "../../../core/log/record/record.ts";
 import {
   getRedirectedFileSize,
   isTerminal,
@@ -57,6 +59,11 @@ import {
   toCommonFields,
 } from "./produce_options.ts";
 import { Progress } from "../../terminal/progress.ts";
+import { addRegistryOptions } from "../../options/registry_options.ts";
+import type { Schemas } from "../../schemas/types.ts";
+import { findTopicOfLog, RecordEncoder } from "./record_encoder.ts";
+import { withSchemas } from "./registry.ts";
+import { checkSchemaOptions, schemaOptions } from "./schema_options.ts";
 import { JsonRecordParser } from "./record_json.ts";
 import { checkValueIsNoTarget, warnOfUnusedInput } from "./unused_input.ts";
 import { parseWholeNumber } from "../../text/units.ts";
@@ -68,7 +75,7 @@ const utf8 = new TextEncoder();
 /** Creates the `proglog produce` command. */
 export function produceCommand(): AnyCommand {
   return declareProduceCommand().action((values: string[], _, cmd) =>
-    produce(values, cmd)
+    withSchemas(cmd, (schemas) => produce(values, cmd, schemas))
   );
 }
 
@@ -103,13 +110,14 @@ Following a file:
       "proglog produce --topic jobs --job-id-field id < orders.jsonl",
       "proglog produce --follow /var/log/nginx/access.log",
       "proglog produce --topic orders --key-separator : < orders.txt",
+      "proglog produce --topic orders --schema-registry http://registry:8081 < orders.jsonl",
       "proglog consume --json | proglog produce --json-input --addr other:8400",
     ],
   }).argument(
     "[value...]",
     "record values; if there are none, each line of stdin is a record",
   );
-  return addOptions(
+  const producer = addOptions(
     addOptions(addClientOptions(command), recordOptions()),
     onceOptions(),
   )
@@ -166,6 +174,7 @@ Following a file:
         ).conflicts(["partition", "key", "tombstone"]),
       ),
     );
+  return addOptions(addRegistryOptions(producer), schemaOptions());
 }
 
 /** Declares the options that append the input only once, which use transactions. */
@@ -181,9 +190,11 @@ function onceOptions() {
 async function produce(
   values: string[],
   command: ProduceCommand,
+  schemas: Schemas | undefined,
 ): Promise<void> {
   const options = command.opts();
   checkPartitionOption(command);
+  checkSchemaOptions(command, schemas);
   const isJson = options.jsonInput || options.jsonBase64;
   if (options.keepPartitions && (options.topic === undefined || !isJson)) {
     command.error("--keep-partitions requires --topic and --json-input");
@@ -203,11 +214,13 @@ async function produce(
       source: "cli",
     });
   }
+  const encoder = await openEncoder(command, schemas);
   if (options.idempotencyKey !== undefined) {
     if (options.partition !== undefined) await usePartitionLog(command);
     return await withTargetClient(
       command,
-      (client) => produceOnce(client, toSource(values, options), options),
+      (client) =>
+        produceOnce(client, toSource(values, options, encoder), options),
     );
   }
   if (addsJobs) {
@@ -217,7 +230,7 @@ async function produce(
     return await withClient(readClientOptions(command), async (client) => {
       await checkValueIsNoTarget(client, command);
       await checkDelayApplies(client, options);
-      await produceJobs(client, toSource(values, withoutDelay), {
+      await produceJobs(client, toSource(values, withoutDelay, encoder), {
         ...options,
         topic,
       });
@@ -226,10 +239,37 @@ async function produce(
   if (options.idempotencyTtl !== undefined) {
     command.error("--idempotency-ttl requires --idempotency-key");
   }
-  if (options.tombstone) return await produceTombstone(values, command);
-  if (options.follow !== undefined) {
-    return await follow(options.follow, values, command);
+  if (options.tombstone) {
+    return await produceTombstone(values, command, encoder);
   }
+  if (options.follow !== undefined) {
+    return await follow(options.follow, values, command, encoder);
+  }
+  await produceRecords(values, command, encoder);
+}
+
+/** Returns the encoder of the target's records, or undefined if they need none. */
+async function openEncoder(
+  command: ProduceCommand,
+  schemas: Schemas | undefined,
+): Promise<RecordEncoder | undefined> {
+  const options = command.opts();
+  const { topic, log, keySchema, valueSchema } = options;
+  if (!schemas && !keySchema && !valueSchema) return undefined;
+  const name = topic ?? await withClient(
+    readClientOptions(command),
+    (client) => findTopicOfLog(client, log),
+  );
+  return await RecordEncoder.open(name, { ...options, schemas });
+}
+
+/** Appends the arguments and files, or else the lines of stdin. */
+async function produceRecords(
+  values: string[],
+  command: ProduceCommand,
+  encoder: RecordEncoder | undefined,
+): Promise<void> {
+  const options = command.opts();
   await withProducer(command, async (producer) => {
     const files = options.file ?? [];
     const readsStdin = values.length + files.length === 0;
@@ -246,7 +286,8 @@ async function produce(
       keySeparator: options.keySeparator,
       delimiter: options.delimiter,
       batchCountMax: options.batch,
-      json: createJsonParser(options, producer),
+      json: createJsonParser(options, encoder, producer),
+      encoder,
       report: showsSummary ? () => undefined : selectReporter(options),
       progress: readsStdin && !isInteractive
         ? createInputProgress()
@@ -274,7 +315,11 @@ function* readValues(
   }
 }
 
-function toSource(values: string[], options: ProduceValues): RecordSource {
+function toSource(
+  values: string[],
+  options: ProduceValues,
+  encoder: RecordEncoder | undefined,
+): RecordSource {
   const files = options.file ?? [];
   return {
     values: values.length + files.length === 0
@@ -283,13 +328,15 @@ function toSource(values: string[], options: ProduceValues): RecordSource {
     common: toCommonFields(options),
     keySeparator: options.keySeparator,
     delimiter: options.delimiter,
-    json: createJsonParser(options),
+    json: createJsonParser(options, encoder),
+    encoder,
   };
 }
 
 async function produceTombstone(
   values: string[],
   command: ProduceCommand,
+  encoder: RecordEncoder | undefined,
 ): Promise<void> {
   const options = command.opts();
   if (!options.key) command.error("--tombstone requires --key");
@@ -297,7 +344,13 @@ async function produceTombstone(
     command.error("--tombstone cannot be combined with values");
   }
   await withProducer(command, async (producer) => {
-    const record = { ...toCommonFields(options), tombstone: true } as const;
+    const tombstone = {
+      ...toCommonFields(options),
+      value: EMPTY_BYTES,
+      flags: TOMBSTONE_FLAG,
+    };
+    const record = await encoder?.encode(tombstone, "the tombstone") ??
+      tombstone;
     selectReporter(options)(await producer.send(record));
     await producer.close();
   });
@@ -345,6 +398,7 @@ async function follow(
   file: string,
   values: string[],
   command: ProduceCommand,
+  encoder: RecordEncoder | undefined,
 ): Promise<void> {
   const options = command.opts();
   if (values.length > 0) {
@@ -367,6 +421,7 @@ async function follow(
           common: toCommonFields(options),
           keySeparator: options.keySeparator,
           json: undefined,
+          encoder,
           delimiter: options.delimiter,
           batchCountMax: options.batch,
           report: selectReporter(options),
@@ -392,6 +447,7 @@ function selectReporter(
 
 function createJsonParser(
   options: ProduceValues,
+  encoder: RecordEncoder | undefined,
   producer?: JobProducer,
 ): JsonRecordParser | undefined {
   if (!options.jsonInput && !options.jsonBase64) return undefined;
@@ -400,6 +456,7 @@ function createJsonParser(
   const warnOfReplacedFields = createReplacementWarner(options);
   return new JsonRecordParser({
     isBase64: options.jsonBase64,
+    hasEncoder: encoder !== undefined,
     warn: printNotice,
     onRecord(record, partition): void {
       warnOfReplacedFields(record);

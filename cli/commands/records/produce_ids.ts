@@ -1,11 +1,16 @@
 /** `proglog produce --job-id` and `--job-id-field`: add each job once, by its ID. */
 import { ProglogError } from "../../../core/errors.ts";
-import type { ProglogClient } from "../../../net/client/mod.ts";
+import type { NewJob, ProglogClient } from "../../../net/client/mod.ts";
 import { Command, type OptionsOf } from "../../options/commander.ts";
 import { commandLineOnly } from "../../options/options.ts";
 import { formatCount } from "../../shared/queue_table.ts";
-import { printJson, printLine } from "../../terminal/output.ts";
-import { readRecordChunks, type RecordSource } from "./produce_once.ts";
+import { printJson, printLine, printNotice } from "../../terminal/output.ts";
+import {
+  type NumberedRecord,
+  readRecordChunks,
+  type RecordSource,
+} from "./produce_once.ts";
+import { isEncodingError } from "./record_encoder.ts";
 import { readIdField } from "./record_json.ts";
 
 /** Maximum number of jobs in one request. */
@@ -43,19 +48,21 @@ export async function produceJobs(
   source: RecordSource,
   options: JobOptions,
 ): Promise<void> {
-  const { topic, jobId, jobIdField = "", delay: delayMs, due: dueMs, replace } =
-    options;
+  const { topic, jobId } = options;
   const chunks = jobId === undefined
     ? readRecordChunks(source)
     : [await readOnlyRecord(source)];
   let added = 0;
   let existing = 0;
   for await (const records of chunks) {
-    const jobs = Array.from(records).flatMap(({ record, number }) => {
-      const id = jobId ?? readIdField(record.value, jobIdField, number);
-      return id === undefined
-        ? []
-        : [{ ...record, id, delayMs, dueMs, replace }];
+    const jobs = await toJobs(records, source, options).catch((error) => {
+      if (!isEncodingError(error)) throw error;
+      printNotice(
+        `added ${
+          formatCount(added, "job")
+        }; correct the input and repeat all of it, which adds no job twice`,
+      );
+      throw error;
     });
     while (jobs.length > 0) {
       const newJobs = jobs.splice(0, JOBS_PER_REQUEST);
@@ -69,6 +76,24 @@ export async function produceJobs(
   if (options.json) return printJson({ added, existing });
   const note = existing > 0 ? `; ${existing} already existed` : "";
   printLine(`added ${formatCount(added, "job")}${note}`);
+}
+
+/** Converts records to jobs. It reads each ID before the value is encoded. */
+async function toJobs(
+  records: Iterable<NumberedRecord>,
+  { encoder }: RecordSource,
+  options: JobOptions,
+): Promise<NewJob[]> {
+  const { jobId, jobIdField = "", delay: delayMs, due: dueMs, replace } =
+    options;
+  const jobs: NewJob[] = [];
+  for (const { record, number, subject } of records) {
+    const id = jobId ?? readIdField(record.value, jobIdField, number);
+    if (id === undefined) continue;
+    const encoded = await encoder?.encode(record, subject) ?? record;
+    jobs.push({ ...encoded, id, delayMs, dueMs, replace });
+  }
+  return jobs;
 }
 
 /** Returns the input as one chunk. Throws unless it has exactly one record. */

@@ -23,7 +23,12 @@ import {
 } from "../../../net/client/mod.ts";
 import type { Line, LineSplitter } from "./line_splitter.ts";
 import { printNotice } from "../../terminal/output.ts";
-import { addLine, type LineFormat } from "./produce_options.ts";
+import {
+  addLine,
+  type LineFormat,
+  withCommonFields,
+} from "./produce_options.ts";
+import { isEncodingError } from "./record_encoder.ts";
 import type { Progress } from "../../terminal/progress.ts";
 import {
   hasInnerCarriageReturn,
@@ -81,6 +86,8 @@ export class ProduceJob {
   #longestAcceptedBytes = 0;
   /** The number of the last line that was parsed successfully. */
   #lineNumber = 0;
+  /** The number of the last line that is not part of an incomplete JSON object. */
+  #completeLine = 0;
   #hasWarnedOfNuls = false;
   /**
    * The number of the last acknowledged line. Acknowledgements arrive in order.
@@ -112,16 +119,29 @@ export class ProduceJob {
 
   /** Adds each value as a record. Call `finish` afterwards. */
   async addValues(values: Iterable<Uint8Array>): Promise<void> {
-    for (const value of values) {
-      const { json } = this.#options;
-      const record = json === undefined
-        ? { value }
-        : json.read(value, this.#lineNumber + 1);
-      if (record !== undefined) this.#add(record);
-      this.#lineNumber += 1;
+    const records = this.#parseValues(values);
+    // With a registry, no value is sent unless all of them fit their schemas.
+    const checked = this.#options.encoder &&
+      await Array.fromAsync(records).catch((error) => {
+        printNotice("nothing was appended");
+        throw error;
+      });
+    for await (const record of checked ?? records) {
+      this.#builder.add(record);
       if (this.#isFull()) await this.#sendAndWaitForCapacity();
     }
-    this.#options.json?.end();
+  }
+
+  async *#parseValues(values: Iterable<Uint8Array>): AsyncGenerator<NewRecord> {
+    const { json, common, encoder } = this.#options;
+    for (const value of values) {
+      const number = ++this.#lineNumber;
+      const parsed = json === undefined ? { value } : json.read(value, number);
+      if (parsed === undefined) continue;
+      const record = withCommonFields(parsed, common);
+      yield encoder?.encode(record, `record ${number}`) ?? record;
+    }
+    json?.end();
   }
 
   /**
@@ -193,7 +213,15 @@ export class ProduceJob {
         if (length > this.#longestAcceptedBytes) await this.#lastResponse;
       }
       this.#longestLineBytes = Math.max(this.#longestLineBytes, length);
-      this.#addLine(line);
+      const { bytes, start, end } = line;
+      const number = this.#lineNumber + 1;
+      const numbered = { bytes, start, end, number };
+      const pending = addLine(this.#builder, numbered, this.#options);
+      if (pending instanceof Promise) this.#builder.add(await pending);
+      this.#lineNumber = number;
+      if (this.#options.json?.incompleteObjectLine === undefined) {
+        this.#completeLine = number;
+      }
       if (this.#isFull()) await this.#sendAndWaitForCapacity();
     }
   }
@@ -234,18 +262,6 @@ export class ProduceJob {
     }
   }
 
-  #addLine(line: Line): void {
-    const { bytes, start, end } = line;
-    const number = this.#lineNumber + 1;
-    addLine(this.#builder, { bytes, start, end, number }, this.#options);
-    this.#lineNumber = number;
-  }
-
-  #add(record: NewRecord): void {
-    const { common } = this.#options;
-    this.#builder.add(common === undefined ? record : { ...record, ...common });
-  }
-
   #isFull(): boolean {
     return this.#builder.count >= this.#options.batchCountMax ||
       this.#builder.size >= BATCH_BYTES;
@@ -260,8 +276,7 @@ export class ProduceJob {
     if (this.#builder.count === 0) return;
     this.#inFlightCount += 1;
     // The lines of an incomplete JSON object are not part of this batch.
-    const openLine = this.#options.json?.incompleteObjectLine;
-    const lastLine = openLine === undefined ? this.#lineNumber : openLine - 1;
+    const lastLine = this.#completeLine;
     const { count, size: bytes } = this.#builder;
     const longestBytes = this.#longestLineBytes;
     this.#longestLineBytes = 0;
@@ -314,7 +329,8 @@ function formatResumeAdvice(
   const isTooLarge = isProglogError(failure, "too_large") &&
     !isTableLimitError(failure);
   if (acknowledgedLine === 0) {
-    return isTooLarge ? `nothing was appended; ${skipAdvice}` : undefined;
+    if (isTooLarge) return `nothing was appended; ${skipAdvice}`;
+    return isEncodingError(failure) ? "nothing was appended" : undefined;
   }
   const isLineError = isTooLarge ||
     (isProglogError(failure) && "line" in failure.details);

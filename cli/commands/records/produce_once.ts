@@ -1,7 +1,6 @@
 /** `proglog produce --idempotency-key`: appends all input as one transaction. */
 import { ProglogError } from "../../../core/errors.ts";
 import { ATOMIC_WRITE_BYTES_MAX } from "../../../core/limits.ts";
-import type { NewRecord } from "../../../core/log/record/record.ts";
 import { type ProglogClient, RecordBuilder } from "../../../net/client/mod.ts";
 import { isTerminal, standardInput } from "../../../net/os/terminal.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
@@ -11,7 +10,9 @@ import {
   toIdempotencyOptions,
 } from "../../options/idempotency_options.ts";
 import type { Line } from "./line_splitter.ts";
-import { type LineFormat, parseLine } from "./produce_options.ts";
+import type { InputRecord } from "./input_schemas.ts";
+import { describeLine, type LineFormat, parseLine } from "./produce_options.ts";
+import { type InputSubject, isEncodingError } from "./record_encoder.ts";
 import { NULS_WARNING, openInput } from "./text_input.ts";
 
 /** The source and the format of the records. */
@@ -23,8 +24,10 @@ export interface RecordSource extends LineFormat {
 
 /** A record, and the number of the input line on which it ends. */
 export interface NumberedRecord {
-  readonly record: NewRecord;
+  /** The record, before it is encoded. */
+  readonly record: InputRecord;
   readonly number: number;
+  readonly subject: InputSubject;
 }
 
 /** The options of the command that select the target and the output. */
@@ -41,7 +44,11 @@ export async function produceOnce(
   options: TargetOptions,
 ): Promise<void> {
   const { log, topic } = options;
-  const records = (await readRecords(source)).take();
+  const builder = await readRecords(source).catch((error) => {
+    if (isEncodingError(error)) printNotice("nothing was appended");
+    throw error;
+  });
+  const records = builder.take();
   const settings = toIdempotencyOptions(options);
   const { offset, duplicate } = topic === undefined
     ? await client.produce(records, { ...settings, log })
@@ -56,8 +63,8 @@ export async function produceOnce(
 async function readRecords(source: RecordSource): Promise<RecordBuilder> {
   const builder = new RecordBuilder();
   for await (const records of readRecordChunks(source)) {
-    for (const { record } of records) {
-      builder.add(record);
+    for (const { record, subject } of records) {
+      builder.add(await source.encoder?.encode(record, subject) ?? record);
       checkSize(builder.size);
     }
   }
@@ -73,15 +80,19 @@ export async function* readRecordChunks(
   source: RecordSource,
 ): AsyncGenerator<Iterable<NumberedRecord>> {
   const { values, delimiter, json } = source;
-  // As in a plain `produce`, only lines are split into a key and a value.
+  // As in a plain `produce`, only lines are split into a key and a value, or skipped.
   const format = values === undefined
     ? source
-    : { ...source, keySeparator: undefined };
+    : { ...source, keySeparator: undefined, encoder: undefined };
   let number = 0;
   function* parse(lines: Iterable<Line>): Generator<NumberedRecord> {
     for (const line of lines) {
-      const record = parseLine({ ...line, number: ++number }, format);
-      if (record !== undefined) yield { record, number };
+      number += 1;
+      const subject = values === undefined
+        ? describeLine(number, json)
+        : `record ${number}`;
+      const record = parseLine({ ...line, number }, format);
+      if (record !== undefined) yield { record, number, subject };
     }
   }
   const chunks = values === undefined

@@ -20,7 +20,9 @@ import {
 } from "../../options/options.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { unescapeText } from "./record_format.ts";
-import type { JsonRecordParser } from "./record_json.ts";
+import type { InputRecord } from "./input_schemas.ts";
+import type { InputSubject, RecordEncoder } from "./record_encoder.ts";
+import { isBlank, type JsonRecordParser } from "./record_json.ts";
 import { type Parsed, parseDurationMs } from "../../text/units.ts";
 
 const utf8 = new TextEncoder();
@@ -85,39 +87,75 @@ export interface LineFormat {
   readonly keySeparator: KeySeparator | undefined;
   /** The parser for JSON input; undefined if each line is a plain value. */
   readonly json: JsonRecordParser | undefined;
+  /** The encoder of keys and values, if there is a schema registry. */
+  readonly encoder?: RecordEncoder | undefined;
 }
 
 /**
  * Converts a line to a record and adds it to `builder`. A JSON line that does
- * not complete an object adds nothing.
+ * not complete an object adds nothing. If the line names a schema that must be fetched,
+ * it returns a promise of the record, which the caller must add.
  */
 export function addLine(
   builder: RecordBuilder,
   line: Line & { readonly number: number },
   format: LineFormat,
-): void {
-  const { common, keySeparator, json } = format;
+): void | Promise<NewRecord> {
+  const { common, keySeparator, json, encoder } = format;
   if (
-    json === undefined && keySeparator === undefined && common === undefined
+    encoder === undefined && json === undefined && keySeparator === undefined &&
+    common === undefined
   ) {
     return builder.addValue(line.bytes, line);
   }
+  const subject = describeLine(line.number, json);
   const record = parseLine(line, format);
-  if (record !== undefined) builder.add(record);
+  if (record === undefined) return;
+  const encoded = encoder?.encode(record, subject) ?? record;
+  if (encoded instanceof Promise) return encoded;
+  builder.add(encoded);
 }
 
-/** Converts a line to a record. Returns undefined for a JSON line that completes no object. */
+/** Names the record that a line may complete. Call it before the line is parsed. */
+export function describeLine(
+  number: number,
+  json: JsonRecordParser | undefined,
+): InputSubject {
+  const firstLine = json?.incompleteObjectLine;
+  if (firstLine !== undefined) return `the object on line ${firstLine}`;
+  return number === 0 ? "the line" : number;
+}
+
+/**
+ * Converts a line to a record that is not encoded yet. Returns undefined for a JSON line
+ * that completes no object, and for a blank line if values have a schema.
+ */
 export function parseLine(
   { bytes, start, end, number }: Line & { readonly number: number },
-  { common, keySeparator, json }: LineFormat,
-): NewRecord | undefined {
+  { common, keySeparator, json, encoder }: LineFormat,
+): InputRecord | undefined {
   const value = bytes.subarray(start, end);
+  if (json === undefined && encoder?.encodesValues && isBlank(value)) {
+    return undefined;
+  }
   const record = json !== undefined
     ? json.read(value, number)
     : keySeparator !== undefined
     ? keySeparator.split(value, number)
     : { value };
-  return record && common ? { ...record, ...common } : record;
+  return record && withCommonFields(record, common);
+}
+
+/** Sets the fields that options give every record. */
+export function withCommonFields(
+  record: InputRecord,
+  common: CommonFields | undefined,
+): InputRecord {
+  if (common === undefined) return record;
+  // The schema of a key that was replaced does not apply to the new one.
+  const origins = record.origins && common.key &&
+    { origins: { value: record.origins.value } };
+  return { ...record, ...common, ...origins };
 }
 
 /**

@@ -10,6 +10,7 @@ import type { Parsed } from "../../text/units.ts";
 
 /** The fields of a record that a format can print. */
 export interface FormattableRecord {
+  readonly topic?: string | undefined;
   /** The partition of the record, if it was read from a topic. */
   readonly partition?: number | undefined;
   readonly offset: number;
@@ -36,6 +37,7 @@ const textField =
 
 const FIELDS: Readonly<Record<string, FieldRenderer>> = {
   o: textField(({ offset }) => `${offset}`),
+  n: textField(({ topic = "" }) => topic),
   p: textField(({ partition = 0 }) => `${partition}`),
   t: textField(({ appendTimeMs }) => formatLocalTime(appendTimeMs)),
   T: textField(({ appendTimeMs }) => `${appendTimeMs}`),
@@ -111,7 +113,7 @@ export function parseFormat(format: string): Parsed<RecordFormat> {
       return {
         ok: false,
         message:
-          `Unknown field "${token}": use %o offset, %p partition, %t or %T time, %k key, %v value, %S value size, %h headers, or %%`,
+          `Unknown field "${token}": use %n topic, %o offset, %p partition, %t or %T time, %k key, %v value, %S value size, %h headers, or %%`,
       };
     }
     parts.push(field);

@@ -17,6 +17,7 @@ import {
 } from "../../../core/log/record/record_forms.ts";
 import { toNewRecord } from "../../../core/log/record/record_input.ts";
 import { quoteName } from "../../../core/names.ts";
+import { type InputRecord, splitSchemaFields } from "./input_schemas.ts";
 import { findJsonMistake } from "../../text/json_mistakes.ts";
 import { findDuplicateKey } from "../../../net/rpc/json_scanner.ts";
 
@@ -35,6 +36,11 @@ export interface JsonRecordParserOptions {
    * of mistake.
    */
   readonly warn: (message: string) => void;
+  /**
+   * Whether the caller passes the records to a `RecordEncoder`. Otherwise, a record that
+   * names a schema is an error.
+   */
+  readonly hasEncoder?: boolean;
   /** Called with each record and its field "partition". It may throw to refuse the record. */
   readonly onRecord?: (record: NewRecord, partition: unknown) => void;
 }
@@ -52,6 +58,7 @@ interface OpenObject {
  */
 export class JsonRecordParser {
   readonly #isBase64: boolean;
+  readonly #hasEncoder: boolean;
   readonly #warn: (message: string) => void;
   readonly #onRecord: JsonRecordParserOptions["onRecord"];
   #hasWarnedOfDuplicate = false;
@@ -59,8 +66,11 @@ export class JsonRecordParser {
   #hasCheckedBase64: boolean;
   #hasWarnedOfSeconds = false;
   #hasWarnedOfJobId = false;
+  #hasWarnedOfTopic = false;
 
-  constructor({ isBase64 = false, warn, onRecord }: JsonRecordParserOptions) {
+  constructor(options: JsonRecordParserOptions) {
+    const { isBase64 = false, hasEncoder = false, warn, onRecord } = options;
+    this.#hasEncoder = hasEncoder;
     this.#onRecord = onRecord;
     this.#isBase64 = isBase64;
     this.#hasCheckedBase64 = isBase64;
@@ -79,7 +89,7 @@ export class JsonRecordParser {
    * Parses one line, and returns the record that it completes, if any. Throws
    * `invalid_argument` with the line number if the input is invalid.
    */
-  read(line: Uint8Array, lineNumber: number): NewRecord | undefined {
+  read(line: Uint8Array, lineNumber: number): InputRecord | undefined {
     if (this.#openObject === undefined) {
       if (isBlank(line)) return undefined;
       if (!isBraceLine(line, OPENING_BRACE)) {
@@ -107,11 +117,12 @@ export class JsonRecordParser {
     throw inputError(source, "the input ends before its closing brace");
   }
 
-  #parse(json: Uint8Array, source: InputLocation): NewRecord {
+  #parse(json: Uint8Array, source: InputLocation): InputRecord {
     const fields = parseFields(json, source);
     try {
-      const record = readJsonRecord(fields, {
+      const record = readJsonRecord(this.#omitTopic(fields), {
         isBase64: this.#isBase64,
+        hasEncoder: this.#hasEncoder,
         unknownFieldHint: "without --json-input the whole line is the value",
       });
       this.#onRecord?.(record, fields["partition"] ?? undefined);
@@ -127,6 +138,21 @@ export class JsonRecordParser {
       if (!isProglogError(cause)) throw cause;
       throw inputError(source, toReason(cause), cause);
     }
+  }
+
+  /** Removes the topic that `consume` prints if it reads several. The form of kcat has its own. */
+  #omitTopic(fields: Fields): Fields {
+    if (!("topic" in fields && "offset" in fields) || "payload" in fields) {
+      return fields;
+    }
+    if (!this.#hasWarnedOfTopic) {
+      this.#warn(
+        'the field "topic" is ignored: all records go to the same topic',
+      );
+    }
+    this.#hasWarnedOfTopic = true;
+    const { topic: _topic, ...others } = fields;
+    return others;
   }
 
   #warnIfDuplicate(json: Uint8Array, { line }: InputLocation): void {
@@ -184,7 +210,8 @@ const NEWLINE = Uint8Array.of(10);
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
 
-function isBlank(bytes: Uint8Array): boolean {
+/** Reports whether bytes are empty or only JSON white space. */
+export function isBlank(bytes: Uint8Array): boolean {
   return bytes.every((byte) => WHITESPACE.includes(byte));
 }
 
@@ -251,11 +278,12 @@ export function toReason({ message }: Error): string {
  */
 export function readJsonRecord(
   value: unknown,
-  { isBase64, unknownFieldHint }: {
+  { isBase64, hasEncoder = false, unknownFieldHint }: {
     readonly isBase64: boolean;
+    readonly hasEncoder?: boolean;
     readonly unknownFieldHint: string;
   },
-): NewRecord {
+): InputRecord {
   const onIgnored = (field: IgnoredField, prefix: string): void => {
     if (field.name === "partition" && prefix === "") return;
     const hint = field.kind === "unrelated" ? `; ${unknownFieldHint}` : "";
@@ -264,7 +292,9 @@ export function readJsonRecord(
       `Cannot use ${formatIgnoredField(field, prefix)}${hint}`,
     );
   };
-  return toNewRecord(value, "", { isBase64, onIgnored });
+  const { fields, origins } = splitSchemaFields(value, { hasEncoder });
+  const record = toNewRecord(fields, "", { isBase64, onIgnored });
+  return origins === undefined ? record : { ...record, origins };
 }
 
 /** The explanation of a `RangeError` of `parseRecordJson`. */
@@ -280,7 +310,8 @@ export function parseRecordJson(text: string): unknown {
   return /"(json|data)"/.test(text) ? parseExactJson(text) : JSON.parse(text);
 }
 
-function parseExactJson(text: string): unknown {
+/** Parses JSON, and keeps the digits of each number that is not a safe integer. */
+export function parseExactJson(text: string): unknown {
   const { rawJSON } = JSON as JSON & { rawJSON(text: string): unknown };
   return JSON.parse(
     text,

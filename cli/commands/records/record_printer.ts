@@ -4,15 +4,30 @@
  */
 import { concatBytes, equalBytes } from "../../../core/bytes/bytes.ts";
 import { CLOCK_SKEW_MAX_MS } from "../../../core/log/read/time_search.ts";
+import type { RecordHeader } from "../../../core/log/record/record.ts";
 import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import type { AppendTimes, ConsumeBatch } from "../../../net/client/mod.ts";
+import type { DecodeResult } from "../../schemas/types.ts";
 import { escapeJson, printNotice, writeOut } from "../../terminal/output.ts";
+import type { KeyFilter } from "./key_filter.ts";
+import {
+  type DecodedFields,
+  type RecordDecoder,
+  toDisplayBytes,
+} from "./record_decoder.ts";
 import { type RecordFormatter, TOMBSTONE_TEXT } from "./record_format.ts";
 import { recordToJson } from "./record_json.ts";
+import type { RegistryHint } from "./registry.ts";
 import { isBeyond, type TimeLimit } from "./time_limit.ts";
 
 /** Encoded records of a log, or of one partition of a topic. */
 export interface PrintableBatch extends Omit<ConsumeBatch, "nextOffset"> {
+  /** The topic of the records, if several topics are read. */
+  readonly topic?: string | undefined;
+  /** The limit that replaces the printer's `timestampMaxMs` for this topic. */
+  readonly timestampMaxMs?: number | undefined;
+  /** Whether the values are the output of a command, and so must not be decoded. */
+  readonly isTranslated?: boolean;
   /** The partition of the records, if they were read from a topic. */
   readonly partition?: number | undefined;
 }
@@ -30,7 +45,7 @@ export interface PrintOptions {
   /** Maximum number of records to print. */
   readonly countMax: number;
   /** The key to filter by. If set, only records with this key are printed. */
-  readonly key?: Uint8Array | undefined;
+  readonly key?: KeyFilter | undefined;
   /** The headers to filter by. Only records with all of them are printed. */
   readonly headers?: readonly HeaderFilter[] | undefined;
   /** The time at which the read starts. The first record with an earlier append time causes a notice. */
@@ -41,15 +56,38 @@ export interface PrintOptions {
   readonly timestampMaxMs?: number;
   /** How far the cluster's clock is ahead of the local clock. */
   readonly skewMs?: number;
+  /** The name of the topic, for batches that have none. */
+  readonly topic?: string | undefined;
+  /** The decoder of keys and values. The format "raw" uses it only to filter by key. */
+  readonly decoder?: RecordDecoder | undefined;
+  readonly hint?: RegistryHint | undefined;
+}
+
+/** The result of decoding a key or value, or undefined if it is not decoded. */
+type Decoding = DecodeResult | Promise<DecodeResult> | undefined;
+
+/** The record at a cursor, which has passed the filters. */
+interface SelectedRecord extends DecodedFields {
+  readonly batch: PrintableBatch;
+  readonly cursor: RecordCursor;
+  readonly offset: number;
 }
 
 const NEWLINE = 10;
-const TOMBSTONE_BYTES = new TextEncoder().encode(TOMBSTONE_TEXT);
+const utf8 = new TextEncoder();
+const NEWLINE_BYTES = Uint8Array.of(NEWLINE);
+const TOMBSTONE_BYTES = utf8.encode(TOMBSTONE_TEXT);
+const NO_HEADERS: readonly RecordHeader[] = [];
+/** The size at which output is written. Decoded records can be far larger than their batch. */
+const OUTPUT_BYTES_MAX = 1024 * 1024;
 
-/** Filters and formats records, and prints each batch with a single write. */
+/** Filters, decodes and formats records, and prints them with few writes. */
 export class Printer {
   readonly #format: PrintOptions["format"];
-  readonly #key: Uint8Array | undefined;
+  readonly #key: KeyFilter | undefined;
+  readonly #topic: string | undefined;
+  readonly #decoder: RecordDecoder | undefined;
+  readonly #hint: RegistryHint | undefined;
   readonly #headers: readonly HeaderFilter[] | undefined;
   readonly #limit: Pick<TimeLimit, "untilMs" | "skewMs">;
   readonly #timestampMaxMs: number;
@@ -62,6 +100,11 @@ export class Printer {
     const { format, countMax, key, headers, untilMs } = options;
     this.#format = format;
     this.#key = key;
+    this.#topic = options.topic;
+    this.#decoder = format === "raw" && key === undefined
+      ? undefined
+      : options.decoder;
+    this.#hint = options.hint;
     this.#headers = headers;
     this.#remainingCount = countMax;
     this.#limit = { untilMs, skewMs: options.skewMs ?? 0 };
@@ -88,6 +131,11 @@ export class Printer {
     return this.#format === "raw";
   }
 
+  /** The decoder of the printed keys and values, if they are decoded. */
+  get decoder(): RecordDecoder | undefined {
+    return this.isRaw ? undefined : this.#decoder;
+  }
+
   /** Reports whether the count limit is reached, or a batch is beyond the time limit. */
   isFinishedAt({ count, appendTimeMs }: PrintableBatch): boolean {
     return this.#remainingCount === 0 ||
@@ -95,37 +143,99 @@ export class Printer {
   }
 
   /** Reports whether `print` would print the first record of a batch. */
-  selectsFirst(batch: PrintableBatch): boolean {
+  async selectsFirst(batch: PrintableBatch): Promise<boolean> {
     const cursor = new RecordCursor(batch.records);
-    return !this.isFinishedAt(batch) && cursor.next() && this.#matches(cursor);
+    if (this.isFinishedAt(batch) || !cursor.next()) return false;
+    return this.#matchesMetadata(cursor, batch) &&
+      this.#matchesKey(cursor, await this.#decodeKey(cursor));
   }
 
-  /** Prints a batch. Returns true once the count or time limit is reached. */
-  print(batch: PrintableBatch): boolean {
-    if (this.isFinishedAt(batch)) return true;
-    writeOut(this.render(batch));
-    return this.#remainingCount === 0;
-  }
-
-  /** Prints batches within the time limit with a single write. Returns true at the count limit. */
-  printAll(batches: readonly PrintableBatch[]): boolean {
-    writeOut(concatBytes(batches.map((batch) => this.render(batch))));
-    return this.#remainingCount === 0;
+  /** Prints a batch. Resolves to true once the count or time limit is reached. */
+  async print(batch: PrintableBatch): Promise<boolean> {
+    return this.isFinishedAt(batch) || await this.printAll([batch]);
   }
 
   /**
-   * Returns the output for a batch without writing it. Its records count as
-   * printed.
+   * Prints batches within the time limit. Resolves to true at the count limit. Rejects if
+   * the registry fails, in which case only some of the records may have been printed.
    */
-  render(batch: PrintableBatch): Uint8Array {
-    this.#checkStartTime(batch);
-    const cursor = new RecordCursor(batch.records);
-    if (this.#format === "json" || this.#format === "safe_json") {
-      return this.#renderJson(cursor, batch);
+  async printAll(batches: readonly PrintableBatch[]): Promise<boolean> {
+    await this.#renderAll(batches, writeOut);
+    return this.#remainingCount === 0;
+  }
+
+  /** Returns the output for batches without writing it. Their records count as printed. */
+  async render(batches: readonly PrintableBatch[]): Promise<Uint8Array> {
+    const pieces: Uint8Array[] = [];
+    await this.#renderAll(batches, (bytes) => pieces.push(bytes));
+    return concatBytes(pieces);
+  }
+
+  /** Renders the selected records. It waits only while a schema is being fetched. */
+  async #renderAll(
+    batches: readonly PrintableBatch[],
+    write: (bytes: Uint8Array) => void,
+  ): Promise<void> {
+    const output = new OutputBuffer(write);
+    const copiesValues = this.#decoder === undefined &&
+      (this.#format === "lines" || this.#format === "raw");
+    for (const batch of batches) {
+      this.#checkStartTime(batch);
+      this.#checkHint(batch);
+      const cursor = new RecordCursor(batch.records);
+      if (copiesValues) {
+        output.addBytes(this.#renderValues(cursor, batch));
+        continue;
+      }
+      for (let index = 0; this.#remainingCount > 0 && cursor.next(); index++) {
+        if (!this.#matchesMetadata(cursor, batch)) continue;
+        let decodedKey = this.#decodeKey(cursor);
+        if (decodedKey instanceof Promise) decodedKey = await decodedKey;
+        if (!this.#matchesKey(cursor, decodedKey)) continue;
+        let decodedValue = this.#decodeValue(cursor, batch);
+        if (decodedValue instanceof Promise) decodedValue = await decodedValue;
+        this.#countRecord();
+        const offset = batch.baseOffset +
+          (batch.offsetDeltas?.[index] ?? index);
+        this.#renderRecord(output, {
+          batch,
+          cursor,
+          offset,
+          decodedKey,
+          decodedValue,
+        });
+      }
     }
-    return typeof this.#format === "object"
-      ? this.#renderWith(this.#format, cursor, batch)
-      : this.#renderValues(cursor);
+    output.flush();
+  }
+
+  #decodeKey(cursor: RecordCursor): Decoding {
+    const printsKey = this.#format !== "lines" && this.#format !== "raw";
+    if (!cursor.hasKey || !(printsKey || this.#key)) return undefined;
+    return this.#decoder?.decodeField({
+      role: "key",
+      bytes: readKey(cursor),
+      headers: readHeaders(cursor),
+    });
+  }
+
+  #decodeValue(cursor: RecordCursor, batch: PrintableBatch): Decoding {
+    if (batch.isTranslated || isEmptyTombstone(cursor)) return undefined;
+    return this.decoder?.decodeField({
+      role: "value",
+      bytes: readValue(cursor),
+      headers: readHeaders(cursor),
+    });
+  }
+
+  #checkHint({ records, isTranslated }: PrintableBatch): void {
+    if (!this.#hint?.isPending || isTranslated || this.isRaw) return;
+    const cursor = new RecordCursor(records);
+    if (!cursor.next()) return;
+    this.#hint.check({
+      value: readValue(cursor),
+      headers: readHeaders(cursor),
+    });
   }
 
   /** Prints a notice, once, if the search by time has included a batch that it could not date. */
@@ -140,74 +250,51 @@ export class Printer {
     );
   }
 
-  #renderJson(cursor: RecordCursor, batch: PrintableBatch): Uint8Array {
-    let text = "";
-    for (const record of this.#selectedRecords(cursor, batch)) {
-      const { timestampMs, flags } = cursor;
-      const headers = cursor.headers();
-      text += `${recordToJson({ ...record, headers, timestampMs, flags })}\n`;
+  #renderRecord(output: OutputBuffer, record: SelectedRecord): void {
+    const format = this.#format;
+    if (format === "json" || format === "safe_json") {
+      const line = `${toJsonLine(record)}\n`;
+      return output.addText(format === "json" ? line : escapeJson(line));
     }
-    if (this.#format === "safe_json") text = escapeJson(text);
-    return new TextEncoder().encode(text);
-  }
-
-  #renderWith(
-    formatter: RecordFormatter,
-    cursor: RecordCursor,
-    batch: PrintableBatch,
-  ): Uint8Array {
-    const pieces: Uint8Array[] = [];
-    const headers = () => cursor.headers();
-    for (const record of this.#selectedRecords(cursor, batch)) {
-      const isTombstone = isEmptyTombstone(cursor);
-      pieces.push(...formatter.format({ ...record, headers, isTombstone }));
+    const { batch, cursor, offset, decodedKey, decodedValue } = record;
+    const { topic, partition, appendTimeMs } = batch;
+    this.decoder?.reportFailures(record, { topic, partition, offset });
+    if (format === "raw") return output.addBytes(readValue(cursor));
+    const isTombstone = isEmptyTombstone(cursor);
+    if (format === "lines") {
+      if (decodedValue?.kind === "decoded") {
+        return output.addText(`${decodedValue.json}\n`);
+      }
+      output.addBytes(isTombstone ? TOMBSTONE_BYTES : readValue(cursor));
+      return output.addBytes(NEWLINE_BYTES);
     }
-    return concatBytes(pieces);
+    const pieces = format.format({
+      topic: topic ?? this.#topic,
+      partition,
+      offset,
+      appendTimeMs,
+      key: toDisplayBytes(readKey(cursor), decodedKey),
+      value: toDisplayBytes(readValue(cursor), decodedValue),
+      headers: () => cursor.headers(),
+      isTombstone,
+    });
+    for (const piece of pieces) output.addBytes(piece);
   }
 
-  *#selectedRecords(
-    cursor: RecordCursor,
-    { partition, baseOffset, appendTimeMs, offsetDeltas }: PrintableBatch,
-  ) {
-    const { bytes } = cursor;
-    let index = -1;
-    for (let steps; (steps = this.#advance(cursor)) > 0;) {
-      index += steps;
-      const offset = baseOffset + (offsetDeltas?.[index] ?? index);
-      const key = bytes.subarray(cursor.keyStart, cursor.keyEnd);
-      const value = bytes.subarray(cursor.valueStart, cursor.valueEnd);
-      yield { partition, offset, appendTimeMs, key, value };
-    }
+  #countRecord(): void {
+    this.#remainingCount -= 1;
+    this.#printedCount += 1;
   }
 
-  /**
-   * Advances `cursor` to the next record to print. Returns the number of
-   * records that it moved by, or 0 if no record is left to print.
-   */
-  #advance(cursor: RecordCursor): number {
-    if (this.#remainingCount === 0) return 0;
-    for (let steps = 1; cursor.next(); steps++) {
-      if (!this.#matches(cursor)) continue;
-      this.#remainingCount -= 1;
-      this.#printedCount += 1;
-      return steps;
-    }
-    return 0;
+  #matchesMetadata(cursor: RecordCursor, batch: PrintableBatch): boolean {
+    const { timestampMaxMs = this.#timestampMaxMs } = batch;
+    const isInTime = timestampMaxMs === Infinity ||
+      (!cursor.usesAppendTime && cursor.timestampMs <= timestampMaxMs);
+    return isInTime && this.#matchesHeaders(cursor);
   }
 
-  #matches(cursor: RecordCursor): boolean {
-    return this.#matchesKey(cursor) && this.#matchesHeaders(cursor) &&
-      this.#matchesTimestamp(cursor);
-  }
-
-  #matchesTimestamp(cursor: RecordCursor): boolean {
-    return this.#timestampMaxMs === Infinity ||
-      (!cursor.usesAppendTime && cursor.timestampMs <= this.#timestampMaxMs);
-  }
-
-  #matchesKey({ bytes, keyStart, keyEnd }: RecordCursor): boolean {
-    return this.#key === undefined ||
-      equalBytes(bytes.subarray(keyStart, keyEnd), this.#key);
+  #matchesKey(cursor: RecordCursor, decoded?: DecodeResult): boolean {
+    return this.#key?.matches(readKey(cursor), decoded) ?? true;
   }
 
   #matchesHeaders(cursor: RecordCursor): boolean {
@@ -222,13 +309,17 @@ export class Printer {
     );
   }
 
-  #renderValues(cursor: RecordCursor): Uint8Array {
+  /** Copies the stored values of a batch, without an object per record. */
+  #renderValues(cursor: RecordCursor, batch: PrintableBatch): Uint8Array {
     const newline = this.#format === "lines" ? 1 : 0;
     // A record is at least one byte longer than its value, which leaves space
     // for the newline.
     let out = new Uint8Array(cursor.bytes.length);
     let position = 0;
-    while (this.#advance(cursor) > 0) {
+    while (this.#remainingCount > 0 && cursor.next()) {
+      if (!this.#matchesMetadata(cursor, batch)) continue;
+      if (!this.#matchesKey(cursor)) continue;
+      this.#countRecord();
       if (newline === 1 && isEmptyTombstone(cursor)) {
         // The text of a tombstone may be longer than its record.
         const remainingBytes = cursor.bytes.length - cursor.end;
@@ -245,6 +336,76 @@ export class Printer {
     }
     return out.subarray(0, position);
   }
+}
+
+/** Collects text and bytes, and writes them in large pieces. */
+class OutputBuffer {
+  readonly #write: (bytes: Uint8Array) => void;
+  #pieces: Uint8Array[] = [];
+  /** The text that follows `#pieces`. Encoding it at once is faster than by record. */
+  #text = "";
+  #size = 0;
+
+  constructor(write: (bytes: Uint8Array) => void) {
+    this.#write = write;
+  }
+
+  addText(text: string): void {
+    this.#text += text;
+    this.#size += text.length;
+    if (this.#size >= OUTPUT_BYTES_MAX) this.flush();
+  }
+
+  addBytes(bytes: Uint8Array): void {
+    this.#encodeText();
+    this.#pieces.push(bytes);
+    this.#size += bytes.length;
+    if (this.#size >= OUTPUT_BYTES_MAX) this.flush();
+  }
+
+  flush(): void {
+    this.#encodeText();
+    const pieces = this.#pieces;
+    this.#pieces = [];
+    this.#size = 0;
+    this.#write(pieces.length === 1 ? pieces[0]! : concatBytes(pieces));
+  }
+
+  #encodeText(): void {
+    if (this.#text === "") return;
+    this.#pieces.push(utf8.encode(this.#text));
+    this.#text = "";
+  }
+}
+
+function toJsonLine(
+  { batch, cursor, offset, decodedKey, decodedValue }: SelectedRecord,
+): string {
+  return recordToJson({
+    topic: batch.topic,
+    partition: batch.partition,
+    offset,
+    appendTimeMs: batch.appendTimeMs,
+    timestampMs: cursor.timestampMs,
+    flags: cursor.flags,
+    headers: readHeaders(cursor),
+    key: readKey(cursor),
+    value: readValue(cursor),
+    decodedKey,
+    decodedValue,
+  });
+}
+
+function readKey({ bytes, keyStart, keyEnd }: RecordCursor): Uint8Array {
+  return bytes.subarray(keyStart, keyEnd);
+}
+
+function readValue({ bytes, valueStart, valueEnd }: RecordCursor): Uint8Array {
+  return bytes.subarray(valueStart, valueEnd);
+}
+
+function readHeaders(cursor: RecordCursor): readonly RecordHeader[] {
+  return cursor.headerCount === 0 ? NO_HEADERS : cursor.headers();
 }
 
 /**

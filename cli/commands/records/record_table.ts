@@ -16,6 +16,8 @@ import { alignLeft, elideEnd } from "../../text/width.ts";
 const utf8 = new TextEncoder();
 const OFFSET_WIDTH = 9;
 const KEY_WIDTH = 12;
+/** The minimum width of the topic. A longer name widens the column. */
+const TOPIC_WIDTH_MIN = 16;
 /**
  * The part of a timestamp like "2026-12-18 17:24:15.123+01:00" that the wide
  * layout shows.
@@ -36,9 +38,12 @@ const WIDE_LAYOUT_COLUMNS_MIN = 60;
 export class RecordTable implements RecordFormatter {
   readonly #width: number;
   readonly #isWide: boolean;
+  /** The width of the topic's column, or 0 if there is none. */
+  #topicWidth: number;
   #hasPrintedHeadings = false;
 
-  constructor(width: number) {
+  constructor(width: number, { showsTopic = false } = {}) {
+    this.#topicWidth = showsTopic ? TOPIC_WIDTH_MIN : 0;
     this.#width = width;
     this.#isWide = width >= WIDE_LAYOUT_COLUMNS_MIN;
   }
@@ -47,6 +52,7 @@ export class RecordTable implements RecordFormatter {
     const { partition, offset, appendTimeMs, key, value, isTombstone } = record;
     const { start, end } = this.#isWide ? DATE_TIME_RANGE : TIME_OF_DAY_RANGE;
     const row = this.#formatRow({
+      topic: record.topic ?? "",
       partition: `${partition ?? ""}`,
       offset: `${offset}`,
       time: formatLocalTime(appendTimeMs).replace("T", " ").slice(start, end),
@@ -61,7 +67,8 @@ export class RecordTable implements RecordFormatter {
     return [utf8.encode(headingRow + row)];
   }
 
-  #formatRow({ partition, offset, time, key, value }: typeof HEADINGS): string {
+  #formatRow(fields: typeof HEADINGS): string {
+    const { topic, partition, offset, time, key, value } = fields;
     const cells = this.#isWide
       ? [
         offset.padStart(OFFSET_WIDTH),
@@ -73,12 +80,17 @@ export class RecordTable implements RecordFormatter {
         time.padEnd(TIME_OF_DAY_RANGE.end - TIME_OF_DAY_RANGE.start),
       ];
     if (partition) cells.unshift(partition.padStart(HEADINGS.partition.length));
+    if (this.#topicWidth > 0) {
+      this.#topicWidth = Math.max(this.#topicWidth, topic.length);
+      cells.unshift(topic.padEnd(this.#topicWidth));
+    }
     const row = [...cells, value].join("  ");
     return `${elideEnd(row, this.#width).trimEnd()}\n`;
   }
 }
 
 const HEADINGS = {
+  topic: "TOPIC",
   partition: "PARTITION",
   offset: "OFFSET",
   time: "TIME",

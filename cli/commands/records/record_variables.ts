@@ -12,6 +12,8 @@ const KEY_BYTES_MAX = 32 * 1024;
 
 /** The record that is passed to a command, or the first record of a batch. */
 export interface CommandRecord {
+  /** The topic of the record, if several topics are read. */
+  readonly topic?: string | undefined;
   /** The partition of the record, if it was read from a topic. */
   readonly partition?: number | undefined;
   readonly offset: number;
@@ -28,6 +30,7 @@ export function recordVariables(record: CommandRecord): Record<string, string> {
     PROGLOG_RECORD_OFFSET: `${record.offset}`,
     PROGLOG_RECORD_COUNT: `${record.count}`,
     PROGLOG_RECORD_KEY: formatKey(record),
+    ...(record.topic !== undefined && { PROGLOG_RECORD_TOPIC: record.topic }),
     ...(record.partition !== undefined &&
       { PROGLOG_RECORD_PARTITION: `${record.partition}` }),
     ...(record.isTombstone && { PROGLOG_RECORD_TOMBSTONE: "1" }),

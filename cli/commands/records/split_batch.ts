@@ -11,7 +11,7 @@ export function* splitBatch(
   batch: PrintableBatch,
   countMax: number,
 ): Generator<PrintableBatch, void, undefined> {
-  const { partition, appendTimeMs } = batch;
+  const { topic, timestampMaxMs, partition, appendTimeMs } = batch;
   const cursor = new RecordCursor(batch.records);
   for (let index = 0; index < batch.count;) {
     const count = Math.min(countMax, batch.count - index);
@@ -19,7 +19,14 @@ export function* splitBatch(
     for (let n = 0; n < count; n++) cursor.next();
     const records = batch.records.subarray(start, cursor.end);
     const offsets = sliceOffsets(batch, { start: index, end: index + count });
-    yield { ...offsets, partition, appendTimeMs, records };
+    yield {
+      ...offsets,
+      topic,
+      timestampMaxMs,
+      partition,
+      appendTimeMs,
+      records,
+    };
     index += count;
   }
 }

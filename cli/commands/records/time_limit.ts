@@ -57,7 +57,9 @@ export function isBeyond(
 export async function findTimeLimit(
   client: ProglogClient,
   log: string,
-  { sinceMs = Infinity, untilMs = Infinity, connection }: {
+  { sinceMs = Infinity, untilMs = Infinity, connection, skewMs: knownSkewMs }: {
+    /** The skew of the cluster's clock, if it was already measured. */
+    readonly skewMs?: number;
     readonly connection: ClientOptions;
     readonly sinceMs: number | undefined;
     readonly untilMs: number | undefined;
@@ -74,7 +76,7 @@ export async function findTimeLimit(
     );
   }
   const skewMs = untilMs < Infinity
-    ? await measureClusterSkewMs(connection)
+    ? knownSkewMs ?? await measureClusterSkewMs(connection)
     : 0;
   const base = {
     ...NO_TIME_LIMIT,

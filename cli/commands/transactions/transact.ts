@@ -29,7 +29,10 @@ import {
   type IdempotencyValues,
   transactOnce,
 } from "../../options/idempotency_options.ts";
+import { addRegistryOptions } from "../../options/registry_options.ts";
+import { withSchemas } from "../records/registry.ts";
 import { parseTransaction } from "./transaction_json.ts";
+import { encodeTransaction } from "./transaction_schemas.ts";
 
 /** Maximum size of the input. It allows for escapes and indentation. */
 const INPUT_BYTES_MAX = 8 * ATOMIC_WRITE_BYTES_MAX;
@@ -49,7 +52,9 @@ export function transactCommand(): AnyCommand {
     "[file]",
     'JSON object with the lists "appends" (log or topic, records, newJobs, expectNextOffset, expectKeys), "commits" (log, cursor, from, nextOffset) and "jobs" (log, queue, worker, offset); default: stdin',
   );
-  return addOptions(addClientOptions(command), idempotencyOptions())
+  return addRegistryOptions(
+    addOptions(addClientOptions(command), idempotencyOptions()),
+  )
     .option(
       "--json-base64",
       "decode the values and keys of records from base64, as the JSON API does",
@@ -57,14 +62,23 @@ export function transactCommand(): AnyCommand {
     )
     .action(async (file, { jsonBase64 }, cmd) => {
       const options = readClientOptions(cmd);
-      const transaction = parseTransaction(await readInput(file), {
-        isBase64: jsonBase64,
-        warn: printNotice,
+      const input = await readInput(file);
+      const { transaction, result } = await withSchemas(cmd, (schemas) => {
+        const parsed = parseTransaction(input, {
+          isBase64: jsonBase64,
+          hasEncoder: schemas !== undefined,
+          warn: printNotice,
+        });
+        return withClient(options, async (client) => {
+          const transaction = schemas === undefined
+            ? parsed
+            : await encodeTransaction(parsed, { client, schemas });
+          return {
+            transaction,
+            result: await transact(client, transaction, cmd.opts()),
+          };
+        });
       });
-      const result = await withClient(
-        options,
-        (client) => transact(client, transaction, cmd.opts()),
-      );
       if (options.json) return printJson(toPlainJson(result));
       transaction.appends?.forEach(({ log, topic, newJobs }, n) => {
         if (newJobs !== undefined) return;

@@ -4,7 +4,6 @@
  * object as in `produce --json-input`. The client validates all other fields.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import type { NewRecord } from "../../../core/log/record/record.ts";
 import { quoteName } from "../../../core/names.ts";
 import { describeType } from "../../../core/text/arguments.ts";
 import { normalizeLines, readUtf8 } from "../../../core/text/text_format.ts";
@@ -18,6 +17,7 @@ import {
   readJsonRecord,
   toReason,
 } from "../records/record_json.ts";
+import type { InputRecord } from "../records/input_schemas.ts";
 import { findJsonMistake } from "../../text/json_mistakes.ts";
 
 type Fields = Record<string, unknown>;
@@ -111,11 +111,12 @@ function explainSyntaxError(text: string, { message }: SyntaxError): string {
 function readRecord(
   value: unknown,
   path: string,
-  { isBase64 = false }: JsonRecordParserOptions,
-): NewRecord {
+  { isBase64 = false, hasEncoder = false }: JsonRecordParserOptions,
+): InputRecord {
   try {
     const record = readJsonRecord(value, {
       isBase64,
+      hasEncoder,
       unknownFieldHint:
         'to store JSON, write it as a string or in the field "json"',
     });
@@ -148,13 +149,18 @@ function readKeyCondition(
   path: string,
   options: JsonRecordParserOptions,
 ): Fields {
-  const { key, keyBase64, ...fields } = readObject(value, path, toCamelCase);
+  const { key, keyBase64, keySchemaId, keySchemaMessage, ...fields } =
+    readObject(value, path, toCamelCase);
   const record = {
     key,
     ...(keyBase64 !== undefined && { key_base64: keyBase64 }),
+    ...(keySchemaId !== undefined && { key_schema_id: keySchemaId }),
+    ...(keySchemaMessage !== undefined &&
+      { key_schema_message: keySchemaMessage }),
     value: "",
   };
-  return { ...fields, key: readRecord(record, path, options).key };
+  const { key: bytes, origins } = readRecord(record, path, options);
+  return { ...fields, key: bytes, ...(origins && { origins }) };
 }
 
 /** Reports whether valid appends look like those of a request to the JSON API. */

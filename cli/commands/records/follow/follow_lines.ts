@@ -2,7 +2,8 @@
  * Turns the unread bytes of a followed file into batches of records, by the same rules
  * as `produce < FILE` (text_input.ts).
  */
-import { isProglogError } from "../../../../core/errors.ts";
+import { assert } from "../../../../core/assert.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import {
   type EncodedRecords,
   RecordBuilder,
@@ -12,6 +13,7 @@ import type { FileSpan } from "./follow_position_format.ts";
 import type { Line } from "../line_splitter.ts";
 import { LINE_BYTES_MAX } from "../produce_job.ts";
 import { addLine, type LineFormat } from "../produce_options.ts";
+import { isEncodingError } from "../record_encoder.ts";
 import {
   detectLayout,
   hasInnerCarriageReturn,
@@ -45,6 +47,13 @@ export interface LineBatch {
  * record, or "idle" if there is no complete line.
  */
 export type ReadResult = LineBatch | "skipped" | "idle";
+
+/** Bytes from the read position of a file. */
+interface Chunk {
+  readonly bytes: Uint8Array;
+  readonly layout: Layout;
+  readonly isAtEnd: boolean;
+}
 
 /**
  * Reads complete lines from a followed file and its rotated copies, and
@@ -123,19 +132,17 @@ export class LineReader {
    */
   #split(
     file: UnreadFile,
-    { bytes, layout, isAtEnd }: {
-      readonly bytes: Uint8Array;
-      readonly layout: Layout;
-      readonly isAtEnd: boolean;
-    },
+    chunk: Chunk,
+    batchCountMax: number = this.#options.batchCountMax,
   ): ReadResult | "incomplete" {
+    const { bytes, layout, isAtEnd } = chunk;
     const { path, position, partialLine } = file.state;
     const bomBytesToSkip = Math.max(0, layout.bomBytes - position);
     const text = bytes.subarray(bomBytesToSkip);
     const splitter = layout.newSplitter();
     const isSingleLine = partialLine === "skipped" ||
       bytes.length > CHUNK_BYTES;
-    const countMax = isSingleLine ? 1 : this.#options.batchCountMax;
+    const countMax = isSingleLine ? 1 : batchCountMax;
     const lines: Line[] = [];
     for (const line of splitter.split(text)) {
       if (splitter.nulCount > 0) this.#warnOnce(NULS_WARNING);
@@ -147,7 +154,10 @@ export class LineReader {
         0,
         bomBytesToSkip + splitter.lastLineEnd,
       );
-      return this.#buildBatch(file, { lines, consumedBytes });
+      const builder = this.#toRecords(file, lines);
+      // The lines before one that does not fit its schema form their own batch.
+      if (typeof builder === "number") return this.#split(file, chunk, builder);
+      return this.#buildBatch(file, { builder, consumedBytes });
     }
     const { pendingBytes } = splitter;
     if (isAtEnd) {
@@ -158,8 +168,10 @@ export class LineReader {
         this.#warnOnce(`${path} has no newline: ${NO_NEWLINE_ADVICE}`);
       }
       if (!file.isFinished) return "idle";
+      const builder = this.#toRecords(file, lastLines);
+      assert(typeof builder !== "number", "a file has at most one last line");
       return this.#buildBatch(file, {
-        lines: lastLines,
+        builder,
         consumedBytes: bytes,
         isUnterminated: true,
       });
@@ -190,20 +202,47 @@ export class LineReader {
   }
 
   /**
-   * Builds a batch from `lines`, and advances the file past `consumedBytes`,
+   * Converts lines to records. If one does not fit its schema, it returns the number of
+   * lines before it, or throws `invalid_argument` if there are none.
+   */
+  #toRecords(
+    { state }: UnreadFile,
+    lines: readonly Line[],
+  ): RecordBuilder | number {
+    const builder = new RecordBuilder();
+    if (state.partialLine === "skipped") return builder;
+    for (const [index, line] of lines.entries()) {
+      try {
+        const pending = addLine(builder, { ...line, number: 0 }, this.#options);
+        assert(!(pending instanceof Promise), "a plain line names no schema");
+      } catch (cause) {
+        if (!isEncodingError(cause)) throw cause;
+        if (index > 0) return index;
+        throw new ProglogError(
+          cause.code,
+          `Stopped at byte ${state.position} of ${state.path}, after appending the lines before it. ${cause.message}`,
+          { details: cause.details, cause },
+        );
+      }
+    }
+    return builder;
+  }
+
+  /**
+   * Builds a batch from `builder`, and advances the file past `consumedBytes`,
    * the bytes that they were read from. `isUnterminated` means that the last
    * line has no delimiter.
    */
   #buildBatch(
     file: UnreadFile,
-    { lines, consumedBytes, isUnterminated = false }: {
-      readonly lines: readonly Line[];
+    { builder, consumedBytes, isUnterminated = false }: {
+      readonly builder: RecordBuilder;
       readonly consumedBytes: Uint8Array;
       readonly isUnterminated?: boolean;
     },
   ): ReadResult {
     const { key, path, position: start, partialLine } = file.state;
-    if (partialLine === "skipped" || lines.length === 0) {
+    if (builder.count === 0) {
       file.advance(consumedBytes, isUnterminated ? partialLine : undefined);
       return "skipped";
     }
@@ -211,10 +250,6 @@ export class LineReader {
       this.#options.warn(
         `the line at byte ${start} of ${path} is split into two records: its end was written after the rotation`,
       );
-    }
-    const builder = new RecordBuilder();
-    for (const line of lines) {
-      addLine(builder, { ...line, number: 0 }, this.#options);
     }
     file.advance(consumedBytes, isUnterminated ? "appended" : undefined);
     const span = { key, start, end: start + consumedBytes.length };

@@ -21,7 +21,8 @@ import { getEnv } from "../../../../net/os/process.ts";
 import { createRandom } from "../../../../net/os/random.ts";
 import { checkFollowable, RotatingFile } from "./rotating_file.ts";
 import { stateDirectory } from "../../../options/data_directory.ts";
-import { LineReader } from "./follow_lines.ts";
+import { isEncodingError } from "../record_encoder.ts";
+import { LineReader, type ReadResult } from "./follow_lines.ts";
 import { PositionFile } from "./follow_position.ts";
 import { recoverPosition } from "./follow_recovery.ts";
 import {
@@ -148,7 +149,14 @@ class Follower {
   }
 
   #nextBatch(): EncodedRecords | "skipped" | "idle" {
-    const result = this.#lineReader.next();
+    let result: ReadResult;
+    try {
+      result = this.#lineReader.next();
+    } catch (error) {
+      // The position file must record that the previous batch was appended.
+      if (isEncodingError(error)) this.#save();
+      throw error;
+    }
     if (typeof result === "string") return result;
     this.#position.setPending(result.records, result.span);
     return result.records;

@@ -1,0 +1,98 @@
+/** Decodes the records of listed jobs, and encodes the corrected value of a job. */
+import { equalBytes } from "../../../core/bytes/bytes.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { NewRecord } from "../../../core/log/record/record.ts";
+import type { JobInfo, ProglogClient } from "../../../net/client/mod.ts";
+import type { RegistryCommand } from "../../options/registry_options.ts";
+import { HEADER_NAMES } from "../../schemas/framing.ts";
+import type { Schemas } from "../../schemas/types.ts";
+import {
+  type DecodedFields,
+  RecordDecoder,
+  toDisplayBytes,
+} from "../records/record_decoder.ts";
+import { findTopicOfLog, RecordEncoder } from "../records/record_encoder.ts";
+import { RegistryHint, withSchemas } from "../records/registry.ts";
+import type { SchemaChoice } from "../records/schema_options.ts";
+import type { LogSelection } from "./left_jobs.ts";
+
+/** A function that prepares jobs for printing. */
+export type JobDecoder = (jobs: readonly JobInfo[]) => Promise<DecodedJob[]>;
+
+/** A job whose record has its key and value as JSON text, if they decode. */
+export type DecodedJob = JobInfo & DecodedFields;
+
+/** Calls `use` with the decoder of a command. Without a registry, it changes no job. */
+export function withJobDecoder(
+  command: RegistryCommand,
+  { json }: { readonly json: boolean },
+  use: (decode: JobDecoder) => Promise<void>,
+): Promise<void> {
+  return withSchemas(command, (schemas) => {
+    const decoder = schemas && new RecordDecoder(schemas);
+    const hint = new RegistryHint(command);
+    const decodeJob = async (job: JobInfo): Promise<DecodedJob> => {
+      const { record, offset } = job;
+      if (record !== undefined) hint.check(record);
+      if (record === undefined || decoder === undefined) return job;
+      const decoded = await decoder.decode(record);
+      if (!json) decoder.reportFailures(decoded, { offset });
+      const key = toDisplayBytes(record.key, decoded.decodedKey);
+      const value = toDisplayBytes(record.value, decoded.decodedValue);
+      return { ...job, ...decoded, record: { ...record, key, value } };
+    };
+    return use((jobs) => Array.fromAsync(jobs, decodeJob));
+  });
+}
+
+/**
+ * Encodes the corrected value of one job: with the selected schema, or else with that of
+ * the job's record, or else with the subject of its topic.
+ */
+export async function encodeCorrection(
+  client: ProglogClient,
+  selection: LogSelection,
+  { value, schemas, valueSchema }: {
+    readonly value: string;
+    readonly schemas: Schemas;
+    readonly valueSchema: SchemaChoice | undefined;
+  },
+): Promise<Uint8Array> {
+  const { log, queue } = selection;
+  const { record } = await client.queues.job(
+    "ids" in selection ? { log, queue, id: selection.ids[0]! } : {
+      log,
+      queue,
+      offset: selection.offsets[0]!,
+      isLetter: selection.isLetter ?? false,
+    },
+  );
+  const { decodedValue } = record
+    ? await new RecordDecoder(schemas).decode(record)
+    : {};
+  const ownSchema = decodedValue?.kind === "decoded"
+    ? decodedValue.schema
+    : undefined;
+  const encoder = await RecordEncoder.open(await findTopicOfLog(client, log), {
+    schemas,
+    keySchema: "none",
+    valueSchema: valueSchema ?? ownSchema,
+  });
+  const plain = {
+    value: new TextEncoder().encode(value),
+    headers: record?.headers ?? [],
+  };
+  const encoded = await encoder.encode(plain, "the job");
+  if (equalBytes(readSchemaHeader(plain), readSchemaHeader(encoded))) {
+    return encoded.value;
+  }
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot correct the job with this schema: a retry cannot change the header ${HEADER_NAMES.value}. Add the corrected job with \`proglog produce\``,
+  );
+}
+
+function readSchemaHeader({ headers = [] }: NewRecord): Uint8Array {
+  const header = headers.findLast(({ name }) => name === HEADER_NAMES.value);
+  return header?.value ?? new Uint8Array();
+}

@@ -1,0 +1,109 @@
+/** Decodes the keys and values of records with a schema registry, for printing and commands. */
+import {
+  EMPTY_KEY_FLAG,
+  type RecordHeader,
+} from "../../../core/log/record/record.ts";
+import type { LogRecord } from "../../../net/client/mod.ts";
+import type {
+  DecodeResult,
+  RecordField,
+  Schemas,
+} from "../../schemas/types.ts";
+import { printNotice } from "../../terminal/output.ts";
+
+/** Maximum number of notices about undecodable records. */
+const NOTICES_MAX = 10;
+const utf8 = new TextEncoder();
+
+/** The results of decoding a record. A missing key and a tombstone's value have none. */
+export interface DecodedFields {
+  readonly decodedKey?: DecodeResult | undefined;
+  readonly decodedValue?: DecodeResult | undefined;
+}
+
+/** The position of a record. */
+export interface RecordPlace {
+  readonly topic?: string | undefined;
+  readonly partition?: number | undefined;
+  readonly offset: number;
+}
+
+/** The stored fields of a record that decoding needs. */
+export interface StoredRecord
+  extends Pick<LogRecord, "key" | "value" | "flags" | "tombstone"> {
+  readonly headers: readonly RecordHeader[];
+}
+
+/** A decoder that reports the first records that do not decode. */
+export class RecordDecoder {
+  readonly #schemas: Schemas;
+  #failureCount = 0;
+
+  constructor(schemas: Schemas) {
+    this.#schemas = schemas;
+  }
+
+  /** Decodes a key or value. It returns a promise only if it must ask the registry. */
+  decodeField(field: RecordField): DecodeResult | Promise<DecodeResult> {
+    return this.#schemas.decode(field);
+  }
+
+  /** Decodes the key and the value of a record. Rejects if the registry fails. */
+  async decode(record: StoredRecord): Promise<DecodedFields> {
+    const { key, value, headers, flags = 0, tombstone } = record;
+    const hasKey = key.length > 0 || (flags & EMPTY_KEY_FLAG) !== 0;
+    const hasValue = value.length > 0 || !tombstone;
+    return {
+      decodedKey: hasKey
+        ? await this.decodeField({ role: "key", bytes: key, headers })
+        : undefined,
+      decodedValue: hasValue
+        ? await this.decodeField({ role: "value", bytes: value, headers })
+        : undefined,
+    };
+  }
+
+  /** Returns the key and the value as JSON text, or as stored if they do not decode. */
+  async toText(
+    record: StoredRecord,
+    place: RecordPlace,
+  ): Promise<Pick<StoredRecord, "key" | "value">> {
+    const decoded = await this.decode(record);
+    this.reportFailures(decoded, place);
+    return {
+      key: toDisplayBytes(record.key, decoded.decodedKey),
+      value: toDisplayBytes(record.value, decoded.decodedValue),
+    };
+  }
+
+  /** Prints why a key or value did not decode, unless many such notices were printed. */
+  reportFailures(decoded: DecodedFields, place: RecordPlace): void {
+    const { decodedKey: key, decodedValue: value } = decoded;
+    if (key?.kind === "undecodable") this.#report("key", key, place);
+    if (value?.kind === "undecodable") this.#report("value", value, place);
+  }
+
+  #report(
+    role: RecordField["role"],
+    { reason }: { readonly reason: string },
+    { topic, partition, offset }: RecordPlace,
+  ): void {
+    this.#failureCount += 1;
+    if (this.#failureCount === NOTICES_MAX + 1) {
+      printNotice("more records do not decode; --json shows every reason");
+    }
+    if (this.#failureCount > NOTICES_MAX) return;
+    const place = `offset ${offset}` +
+      (partition === undefined ? "" : ` of partition ${partition}`) +
+      (topic === undefined ? "" : ` of topic ${topic}`);
+    printNotice(`the ${role} at ${place} is not decoded: ${reason}`);
+  }
+}
+
+/** Returns the JSON text of a decoded key or value, and otherwise its stored bytes. */
+export function toDisplayBytes(
+  stored: Uint8Array,
+  result: DecodeResult | undefined,
+): Uint8Array {
+  return result?.kind === "decoded" ? utf8.encode(result.json) : stored;
+}

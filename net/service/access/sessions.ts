@@ -19,7 +19,7 @@
  *    the same ID, so one logout ends them all.
  */
 import { Buffer } from "node:buffer";
-import { createHash, hkdfSync, randomUUID, timingSafeEqual } from "node:crypto";
+import { createHash, hkdfSync, timingSafeEqual } from "node:crypto";
 import { EXPIRED_TOKEN_KEPT_MS } from "../../../core/cluster/access/changes.ts";
 import type {
   AccessEntry,
@@ -78,12 +78,15 @@ export function isSessionToken(token: string): boolean {
   return token.startsWith(SESSION_PREFIX);
 }
 
-/** Returns a new session for a login. */
-export function startSession(login: Login, nowMs: number): Session {
+/** Returns a new session for a login. `id` must be unique, but need not be secret. */
+export function startSession(
+  login: Login,
+  { id, nowMs }: { readonly id: string; readonly nowMs: number },
+): Session {
   return toSession(login, {
     subject: login.stored.subject,
     source: toSource(login.stored),
-    id: randomUUID(),
+    id,
     untilMs: nowMs + SESSION_IDLE_MS,
     endMs: nowMs + SESSION_LIFETIME_MS,
   });

@@ -4,6 +4,7 @@ import { EXPIRED_TOKEN_KEPT_MS } from "../../../core/cluster/access/changes.ts";
 import type { AccessView, Token } from "../../../core/cluster/access/types.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { normalizeName, quoteName } from "../../../core/names.ts";
+import { createRequestId } from "../../access_fields.ts";
 import {
   Access,
   type LogInRequest,
@@ -133,10 +134,14 @@ async function findSession(
   context: Context,
   request: Plain<LogInRequest>,
 ): Promise<Session> {
-  const { authenticator, call, node: { raftGroup: { clock } } } = context;
+  const { authenticator, call, node: { raftGroup: { clock, random } } } =
+    context;
   if (!isSessionToken(request.secret)) {
     const login = await findLogin(context, request);
-    return startSession(login, Math.floor(clock.wallMs()));
+    return startSession(login, {
+      id: createRequestId(random),
+      nowMs: Math.floor(clock.wallMs()),
+    });
   }
   const session = authenticator.openSession(request.secret);
   authenticator.admitSession(call.peer, session, "last");

@@ -2,6 +2,7 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
 const TEST = "tests/net/service/access/revocation_test.ts";
+const SESSIONS_TEST = "tests/net/service/access/sessions_test.ts";
 
 export const REVOCATION_MUTANTS: readonly Mutant[] = [
   mutant("disabled_user_is_accepted", TEST, {
@@ -28,6 +29,21 @@ export const REVOCATION_MUTANTS: readonly Mutant[] = [
     file: "net/service/access/authenticator.ts",
     find: 'if (rules === "current") age.check();',
     replace: "",
+  }),
+  mutant("session_survives_logout", SESSIONS_TEST, {
+    file: "net/service/access/sessions.ts",
+    find: "access.findToken(logoutHash) !== undefined",
+    replace: "false",
+  }),
+  mutant("session_needs_no_secret", SESSIONS_TEST, {
+    file: "net/service/access/sessions.ts",
+    find: "!timingSafeEqual(actualHash, hash)",
+    replace: "false",
+  }),
+  mutant("idle_call_outlives_session", SESSIONS_TEST, {
+    file: "net/service/access/authenticator.ts",
+    find: "Math.min(this.#nextExpiryMs, session.untilMs)",
+    replace: "this.#nextExpiryMs",
   }),
   mutant("damaged_node_confirms_access", TEST, {
     file: "net/service/access/access_age.ts",

@@ -165,6 +165,8 @@ export const ACCESS_EVENTS: readonly string[] = [
   "access_bound_confirmation",
   "access_bound_restart",
   "access_changed",
+  "access_logged_in",
+  "access_logged_out",
   "access_marker_allowed",
   "access_rules_expired",
   "access_sasl_refused",

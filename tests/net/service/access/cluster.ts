@@ -46,6 +46,7 @@ import {
 import { FULL_ACCESS, type Policy } from "./permissions.ts";
 import { AccessAge } from "../../../../net/service/access/access_age.ts";
 import { Authenticator } from "../../../../net/service/access/authenticator.ts";
+import { PasswordVerifier } from "../../../../net/service/access/password_verifier.ts";
 import { hashToken } from "../../../../net/token_hash.ts";
 
 const MESSAGE_BYTES_MAX = 1024 * 1024;
@@ -214,6 +215,11 @@ export class AccessNode {
       limits: cluster.limits,
       process: this.#createProcess(),
       authenticator: node.raftGroup.authenticator,
+      passwords: new PasswordVerifier({
+        ...timers,
+        getAccess: () => replica.access,
+        getDecoyKey: () => new Uint8Array(32),
+      }),
     });
     this.group = node.raftGroup;
     this.group.leaderChanged();

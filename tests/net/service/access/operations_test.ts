@@ -41,6 +41,12 @@ const OPERATIONS = [
   ...KAFKA_OPERATIONS,
 ];
 
+/** The routes that depend on a credential instead of a permission. See sessions_test.ts. */
+const SESSION_ROUTES = new Set([
+  "/proglog.v1.Access/LogIn",
+  "/proglog.v1.Access/LogOut",
+]);
+
 /** One path of each kind of resource that an HTTP adapter serves. */
 const HTTP_PATHS = ["/v1/stream/x", "/v1/stream/x:answer", "/v1/key/x"];
 
@@ -60,7 +66,7 @@ Deno.test("the table of operations has a row for every route", async () => {
   ]);
   await cluster.stop();
   const rows = new Set(OPERATIONS.map(({ request }) => request.route));
-  assert.deepEqual(rows, routes);
+  assert.deepEqual(rows.union(SESSION_ROUTES), routes);
 });
 
 Deno.test("the table of operations covers every adapter and content type", () => {

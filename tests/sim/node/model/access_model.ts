@@ -16,6 +16,8 @@ export type GroupAction = "describe-group";
 export interface Login {
   readonly subject: string;
   readonly token?: string | undefined;
+  /** The stored token that `token` stands for, if that is a session. */
+  readonly origin?: string;
 }
 
 /** A grant or denial for a user or for `ROLE`. */
@@ -37,6 +39,8 @@ export interface Rules {
   recreated: string[];
   /** The tokens that have not been revoked. */
   tokens: Login[];
+  /** The sessions that have ended with a logout. */
+  loggedOut: string[];
   members: string[];
   grants: Rule[];
   /** The subjects that have a grant on the group of `GroupAction`. */
@@ -80,12 +84,13 @@ export class AccessModel {
     users: {},
     recreated: [],
     tokens: [],
+    loggedOut: [],
     members: [],
     grants: [],
     groupReaders: [],
     isGrantsOnly: false,
   }];
-  /** All tokens that were sent, including revoked ones. */
+  /** All tokens and sessions that were sent, including those that have ended. */
   readonly tokens: Login[] = [];
   /** The bounds at the time that each marker record was sent, by its value. */
   readonly markers = new Map<string, Bounds>();
@@ -206,10 +211,14 @@ export class AccessModel {
 }
 
 /** Reports whether the rules accept the credential of a login. */
-function authenticates(rules: Rules, { subject, token }: Login): boolean {
+export function authenticates(
+  rules: Rules,
+  { subject, token, origin }: Login,
+): boolean {
+  if (rules.loggedOut.includes(token)) return false;
   const isValid = token === undefined
     ? !rules.recreated.includes(subject)
-    : rules.tokens.some((it) => it.token === token);
+    : rules.tokens.some((it) => it.token === (origin ?? token));
   return isValid && (rules.users[subject] ?? "enabled") === "enabled";
 }
 

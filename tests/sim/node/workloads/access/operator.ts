@@ -1,7 +1,7 @@
 /**
- * An operator who changes users, tokens, roles, grants and denials. Each change names
- * the revision that it expects and is repeated until it has been applied, so the
- * revisions form one known sequence.
+ * An operator who changes users, tokens, roles, grants and denials, and who starts and
+ * ends sessions. Each change is repeated until it has been applied, so the revisions form
+ * one known sequence.
  */
 import { createHash } from "node:crypto";
 import { isProglogError } from "../../../../../core/errors.ts";
@@ -9,16 +9,25 @@ import type {
   AccessChange,
   AccessInput,
 } from "../../../../../net/access_types.ts";
+import { asProglogError } from "../../../../../net/rpc/error_status.ts";
+import { Access } from "../../../../../net/rpc/gen/proglog/v1/access_pb.ts";
+import {
+  decodeResponse,
+  encode,
+  methodPath,
+} from "../../../../../net/rpc/protobuf.ts";
 import { fail } from "../../../world/fail.ts";
 import type { ClientMachine } from "../../client_machine.ts";
 import {
   type AccessModel,
+  authenticates,
   type Login,
   ROLE,
   type Rule,
   type Rules,
 } from "../../model/access_model.ts";
 import { FILE_SUBJECT } from "../../sim_policy.ts";
+import { RPC_PORT } from "../../sim_sockets.ts";
 import type { Workload, WorkloadContext } from "../workload.ts";
 
 /** The subjects whose access changes. */
@@ -28,6 +37,7 @@ export const SUBJECTS = ["ann", FILE_SUBJECT];
 export const UNUSED_GROUP = "unused";
 
 const ROLE_ENTRY = { kind: "role", name: ROLE } as const;
+const CALL_TIMEOUT_MS = 4_000;
 const PATTERNS = ["default", "def*", "*", "def", "default-*"];
 const TRANSIENT_CODES = [
   "unavailable",
@@ -44,8 +54,8 @@ export class AccessOperator implements Workload {
   readonly pauseMaxMs = 600;
   readonly #machine: ClientMachine;
   readonly #access: AccessModel;
-  /** The changes whose outcome is not known yet. */
-  #pending: AccessChange[] | undefined;
+  /** The changes, or the session of a logout, whose outcome is not known yet. */
+  #pending: AccessChange[] | Login | undefined;
 
   constructor({ machine }: WorkloadContext, access: AccessModel) {
     this.#machine = machine;
@@ -53,20 +63,19 @@ export class AccessOperator implements Workload {
   }
 
   async step(): Promise<boolean> {
-    const { client, world } = this.#machine;
+    const { world, random } = this.#machine;
     const expectRevision = this.#access.revision;
     const isRepeated = this.#pending !== undefined;
+    if (!isRepeated && expectRevision > 0 && random.chance(0.3)) {
+      await this.#logIn();
+    }
     this.#pending ??= this.#drawRevision();
     const members = this.#listMembers();
     let confirmedIds: string[] = [];
     try {
-      const { revision, unconfirmed } = await client.access.change(
-        this.#pending,
-        { expectRevision },
-      );
-      if (revision !== expectRevision + 1) {
-        fail(`Access: revision ${revision} follows ${expectRevision}`);
-      }
+      const { unconfirmed } = Array.isArray(this.#pending)
+        ? await this.#change(this.#pending)
+        : await this.#logOut(this.#pending);
       if (unconfirmed.length > 0) world.countEvent("access_unconfirmed");
       confirmedIds = [...this.#listMembers()]
         .filter(([id, name]) => members.has(id) && !unconfirmed.includes(name))
@@ -91,6 +100,70 @@ export class AccessOperator implements Workload {
     return true;
   }
 
+  async #change(changes: AccessChange[]) {
+    const expectRevision = this.#access.revision;
+    const result = await this.#machine.client.access.change(changes, {
+      expectRevision,
+    });
+    if (result.revision !== expectRevision + 1) {
+      fail(`Access: revision ${result.revision} follows ${expectRevision}`);
+    }
+    return result;
+  }
+
+  /** Exchanges a valid token for a session, which the clients then use like a token. */
+  async #logIn(): Promise<void> {
+    const { revisions, revision } = this.#access;
+    const rules = revisions[revision];
+    const valid = rules.tokens.filter((login) => authenticates(rules, login));
+    if (valid.length === 0) return;
+    const { subject, token: origin } = this.#machine.random.pick(valid);
+    try {
+      const { session } = await this.#call(Access.method.logIn, {
+        login: { subject, token: origin },
+        request: { secret: origin },
+      });
+      this.#access.tokens.push({ subject, token: session, origin });
+      this.#machine.world.countEvent("access_logged_in");
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      if (!TRANSIENT_CODES.includes(error.code)) throw error;
+    }
+  }
+
+  /** Ends a session with the token of its login, which lets the request be repeated. */
+  async #logOut({ subject, token: session, origin }: Login) {
+    const result = await this.#call(Access.method.logOut, {
+      login: { subject, token: origin },
+      request: { session },
+    });
+    this.#machine.world.countEvent("access_logged_out");
+    return result;
+  }
+
+  /** Calls a random member. */
+  async #call(method, { login, request }) {
+    const { random, world } = this.#machine;
+    const hosts = [...world.nodes.keys()].filter((name) =>
+      !world.departed.has(name) && !world.outsiders.has(name)
+    );
+    const address = `${random.pick(hosts)}:${RPC_PORT}`;
+    let link;
+    try {
+      link = await this.#machine.dial(address, login.subject, login.token);
+      const response = await link.client.unary(
+        methodPath(method),
+        encode(method.input, request),
+        { timeoutMs: CALL_TIMEOUT_MS },
+      );
+      return decodeResponse(method.output, response);
+    } catch (error) {
+      throw asProglogError(error);
+    } finally {
+      link?.close();
+    }
+  }
+
   /** Returns the names of the processes that every leader lists as members, by their IDs. */
   #listMembers(): Map<string, string> {
     const nodes = [...this.#machine.world.nodes.values()];
@@ -107,16 +180,25 @@ export class AccessOperator implements Workload {
     );
   }
 
-  /** Adds the next revision to the model, and returns the changes that produce it. */
-  #drawRevision(): AccessChange[] {
+  /** Adds the next revision to the model, and returns the changes or the logout that produce it. */
+  #drawRevision(): AccessChange[] | Login {
     const { revisions, revision } = this.#access;
     const rules = structuredClone(revisions[revision]);
     const changes = revision === 0
       ? this.#setUp(rules)
-      : this.#drawChanges(rules);
+      : this.#drawLogout(rules) ?? this.#drawChanges(rules);
     revisions.push(rules);
     this.#machine.addTrace(`changes access: ${JSON.stringify(changes)}`);
     return changes;
+  }
+
+  #drawLogout(rules: Rules): Login | undefined {
+    const session = this.#access.tokens.findLast((login) =>
+      login.origin !== undefined && authenticates(rules, login)
+    );
+    if (session === undefined || !this.#machine.random.chance(0.3)) return;
+    rules.loggedOut.push(session.token);
+    return session;
   }
 
   #setUp(rules: Rules): AccessChange[] {

@@ -1,0 +1,193 @@
+/** Tests logins, sessions and logouts on three replicas in virtual time. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { Draft } from "../../../../core/cluster/access/changes.ts";
+import { EntryStore } from "../../../../core/cluster/access/entry_store.ts";
+import { derivePassword, findClientKey } from "../../../../net/passwords.ts";
+import {
+  formatSession,
+  startSession,
+  toLogoutEntry,
+} from "../../../../net/service/access/sessions.ts";
+import { LOGOUTS_MAX } from "../../../../net/service/access_admin/session_operations.ts";
+import { fc } from "../../../support/property.ts";
+import { createTestCall } from "../../../support/test_service.ts";
+import { callAs, put, remove, token, user, withChanges } from "./changes.ts";
+import { TOKEN as FILE_TOKEN, toPeer } from "./cluster.ts";
+
+const HOUR_MS = 3_600_000;
+const REJECTED = { code: "unauthenticated" };
+const ANN_TOKEN = "proglog_token_of_ann";
+
+/** Runs a test with the user "ann", who has a token. Requests go to a follower. */
+function withSessions(test) {
+  return withChanges(async (change, cluster) => {
+    await change([put(token("ann", ANN_TOKEN)), put(token("cy"))]);
+    const { time } = cluster.world;
+    const { service } = cluster.follower;
+    const peer = toPeer(undefined);
+    const admit = (session, node = cluster.follower) =>
+      node.service.authenticator.admitToken(peer, session, "current");
+    const logIn = async (secret, subject = "") =>
+      (await cluster.settled(
+        service.sessions.logIn(createTestCall({ peer }), { subject, secret }),
+      )).session;
+    const logOut = (session, as = session) =>
+      cluster.settled(
+        service.sessions.logOut(createTestCall({ peer: admit(as) }), {
+          session,
+        }),
+      );
+    const wallMs = time.wallMs.bind(time);
+    let offsetMs = 0;
+    time.wallMs = () => wallMs() + offsetMs;
+    const skip = (ms) => offsetMs += ms;
+    await test({ change, cluster, admit, logIn, logOut, skip });
+  });
+}
+
+Deno.test("logIn() stores nothing, and its session works on every node until the token is revoked", () =>
+  withSessions(async ({ change, cluster, admit, logIn }) => {
+    const { revision } = cluster.leader.replica.access;
+    const session = await logIn(ANN_TOKEN);
+    assert.equal(cluster.leader.replica.access.revision, revision);
+    const caller = admit(session, cluster.leader);
+    assert.equal(caller.subject, "ann");
+    await change([remove(token("ann", ANN_TOKEN))]);
+    assert.throws(caller.verify, REJECTED);
+    await assert.rejects(logIn(session), REJECTED);
+    await assert.rejects(logIn(ANN_TOKEN), REJECTED);
+  }));
+
+Deno.test("logIn() rejects a disabled user, another name, and a token of a file", () =>
+  withSessions(async ({ change, logIn }) => {
+    await assert.rejects(logIn(ANN_TOKEN, "cy"), /belongs to "ann"/);
+    await assert.rejects(logIn(FILE_TOKEN), /node's file/);
+    await assert.rejects(logIn("unknown"), REJECTED);
+    await change([put(user("ann", "disabled"))]);
+    await assert.rejects(logIn(ANN_TOKEN), /disabled/);
+  }));
+
+Deno.test("a session ends when its password is set again", () =>
+  withSessions(async ({ change, cluster, admit }) => {
+    // Hashing takes real time, so the hashes are computed outside the virtual time.
+    const parameters = { mechanism: "SCRAM-SHA-512" };
+    const hashes = [
+      await derivePassword("same", parameters),
+      await derivePassword("same", parameters),
+    ];
+    const set = (hash) =>
+      change([put({ kind: "password", subject: "ann", ...hash })]);
+    await set(hashes[0]);
+    const [stored] = cluster.leader.replica.access.listOf("password", "ann");
+    const secret = await findClientKey("same", stored);
+    const nowMs = Math.floor(cluster.world.time.wallMs());
+    const session = formatSession(
+      startSession({ stored, secret }, { id: "a", nowMs }),
+    );
+    const caller = admit(session);
+    await set(hashes[1]);
+    assert.throws(caller.verify, REJECTED);
+    assert.throws(() => admit(session), REJECTED);
+  }));
+
+Deno.test("a session lasts an hour, and renewals at most twelve", () =>
+  withSessions(async ({ cluster, admit, logIn, skip }) => {
+    const first = await logIn(ANN_TOKEN);
+    const caller = admit(first);
+    const { authenticator } = cluster.follower.service;
+    const { generation } = authenticator;
+    skip(0.9 * HOUR_MS);
+    let session = await logIn(first);
+    skip(0.2 * HOUR_MS);
+    // The watchers of idle streams check their callers only if this counter changes.
+    assert.ok(authenticator.generation > generation);
+    assert.throws(caller.verify, /session has expired/);
+    await assert.rejects(logIn(first), /session has expired/);
+    for (let step = 0; step < 21; step++) {
+      skip(0.5 * HOUR_MS);
+      session = await logIn(session);
+    }
+    skip(0.5 * HOUR_MS);
+    assert.throws(() => admit(session), /session has expired/);
+  }));
+
+Deno.test("a session cannot be altered, nor created from a stored hash", () =>
+  withSessions(async ({ cluster, admit, logIn }) => {
+    const session = await logIn(ANN_TOKEN);
+    const [prefix, claimsText, proof] = session.split(".");
+    assert.ok(!Buffer.from(proof, "base64url").includes(ANN_TOKEN));
+    const claims = JSON.parse(Buffer.from(claimsText, "base64url"));
+    const field = fc.constantFrom(...Object.keys(claims));
+    const value = fc.oneof(
+      fc.jsonValue(),
+      fc.constantFrom("cy", 1e300, claims.endMs + 1),
+    );
+    fc.assert(fc.property(field, value, (name, value) => {
+      const altered = Buffer.from(JSON.stringify({ ...claims, [name]: value }));
+      const text = [prefix, altered.toString("base64url"), proof].join(".");
+      assert.throws(() => admit(text), REJECTED);
+    }));
+    fc.assert(fc.property(fc.string(), (text) => {
+      assert.throws(() => admit(`${prefix}.${text}`), REJECTED);
+      assert.throws(() => admit(`${prefix}.${claimsText}.${text}`), REJECTED);
+    }));
+    const [stored] = cluster.leader.replica.access.listOf("token", "ann");
+    const login = { stored, secret: Buffer.from(stored.hash, "hex") };
+    const forged = startSession(login, { id: "a", nowMs: claims.untilMs });
+    assert.throws(() => admit(formatSession(forged)), REJECTED);
+  }));
+
+Deno.test("logOut() ends one session of the caller, and listings omit it", () =>
+  withSessions(async ({ cluster, admit, logIn, logOut }) => {
+    const [session, other] = [await logIn(ANN_TOKEN), await logIn(ANN_TOKEN)];
+    await assert.rejects(logOut(session, "cy"), { code: "permission_denied" });
+    const caller = admit(session, cluster.leader);
+    await logOut(session);
+    assert.throws(caller.verify, /logout/);
+    await logOut(session, other);
+    assert.equal(admit(other).subject, "ann");
+    const { entries } = await cluster.settled(
+      cluster.leader.service.access.list(callAs("bob"), { kinds: ["token"] }),
+    );
+    assert.equal(entries.length, 2);
+  }));
+
+Deno.test("logOut() fails on a deposed leader", () =>
+  withSessions(async ({ cluster, admit, logIn }) => {
+    const session = await logIn(ANN_TOKEN);
+    const error = await cluster.withDeposedLeader((node) =>
+      node.service.sessions.logOut(
+        createTestCall({ peer: admit(session, node) }),
+        { session },
+      )
+        .then(() => undefined, (error) => error)
+    );
+    assert.match(error.code, /unavailable|not_leader/);
+  }));
+
+Deno.test("logOut() stores a bounded number of entries for a user", () =>
+  withSessions(async ({ logIn, logOut, skip }) => {
+    for (let n = 0; n < LOGOUTS_MAX; n++) await logOut(await logIn(ANN_TOKEN));
+    await assert.rejects(logOut(await logIn(ANN_TOKEN)), { code: "too_large" });
+    await logOut(await logIn("cy"));
+    skip(37 * HOUR_MS);
+    await logOut(await logIn(ANN_TOKEN));
+  }));
+
+Deno.test("toLogoutEntry() returns an entry that is removed a day after its session", () => {
+  const nowMs = Date.UTC(2030, 0);
+  const login = { stored: token("ann"), secret: Buffer.from("ann") };
+  const session = startSession(login, { id: "a", nowMs });
+  const draft = new Draft(new EntryStore(), nowMs);
+  // The owner of a credential can choose any end.
+  const entry = toLogoutEntry({ ...session, endMs: 2 * nowMs }, nowMs);
+  draft.apply(put(entry));
+  for (const [hours, isKept] of [[35, true], [37, false]]) {
+    draft.pruneTokens({
+      trustedMs: nowMs + hours * HOUR_MS,
+      bytesMax: Infinity,
+    });
+    assert.equal(draft.store.find(entry) !== undefined, isKept);
+  }
+});

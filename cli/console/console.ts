@@ -12,7 +12,7 @@ import type { HttpHead, HttpRoute } from "../../net/protocol/http/types.ts";
 import { explainAsJson } from "../commands/monitor/explain.ts";
 import { findProblems } from "../commands/monitor/cluster_findings.ts";
 import type { ClientOptions } from "../options/options.ts";
-import type { RegistryOptions } from "../schemas/types.ts";
+import type { RegistryOptions, Schemas } from "../schemas/types.ts";
 import { takeClusterSnapshot } from "../shared/cluster_snapshot.ts";
 import { printNotice } from "../terminal/output.ts";
 import {
@@ -23,6 +23,7 @@ import {
 import { jsonRoute } from "./http.ts";
 import {
   type HttpServerOptions,
+  MESSAGE_BYTES_MAX,
   type ServerFiles,
   startHttpServer,
 } from "./http_server.ts";
@@ -33,6 +34,7 @@ import {
   createReadOnlyMethods,
   withSession,
 } from "./proxy_methods.ts";
+import { createSchemaRoutes, type SchemaRoute } from "./schema_routes.ts";
 
 /** The reports that the page requests, by path. Each returns JSON. */
 const REPORTS: ReadonlyMap<
@@ -112,7 +114,10 @@ export async function startConsole(
   );
   const entrance = createEntrance({ ...options, port }, time);
   resources.defer(() => entrance.close());
-  route = createRouter(options, entrance);
+  const schemas = options.registry &&
+    (await import("../schemas/schemas.ts")).openSchemas(options.registry);
+  resources.defer(() => schemas?.close());
+  route = createRouter(options, { entrance, schemas });
   const running = resources.move();
   return { url: entrance.url, close: () => running.disposeAsync() };
 }
@@ -145,14 +150,18 @@ function createEntrance(options: ConsoleOptions, time: Time): Entrance {
 
 /** Returns the router of all requests. */
 function createRouter(
-  { visitors, isReadOnly, registry }: ConsoleOptions,
-  entrance: Entrance,
+  { visitors, isReadOnly }: ConsoleOptions,
+  { entrance, schemas }: {
+    readonly entrance: Entrance;
+    readonly schemas: Schemas | undefined;
+  },
 ): HttpServerOptions["route"] {
   const hasLogins = visitors.kind === "login";
   const basePath = hasLogins && visitors.tls instanceof URL
     ? visitors.tls.pathname.slice(0, -1)
     : "";
-  const hasSchemas = registry !== undefined;
+  const hasSchemas = schemas !== undefined;
+  const schemaRoutes = createSchemaRoutes(schemas);
   const page = createPageRoute({ isReadOnly, hasLogins, hasSchemas, basePath });
   return (request, routeCall) => {
     const head = removePrefix(request, basePath);
@@ -160,6 +169,7 @@ function createRouter(
     const isPage = head.method === "GET" && head.path === "/";
     return entrance.route(head) ?? (isPage ? page : undefined) ??
       routeReport(head, entrance) ??
+      routeSchemas(head, entrance, schemaRoutes.get(head.path)) ??
       routeCall(withSession(head, entrance.findSession(head)));
   };
 }
@@ -176,6 +186,22 @@ function routeReport(
     () =>
       entrance.useClients(entrance.findSession(head), async (clients) => ({
         json: await build(await clients.getConnection()),
+      })),
+  );
+}
+
+function routeSchemas(
+  head: HttpHead,
+  entrance: Entrance,
+  handle: SchemaRoute | undefined,
+): HttpRoute | undefined {
+  if (handle === undefined || head.method !== "POST") return undefined;
+  return jsonRoute(
+    head,
+    MESSAGE_BYTES_MAX,
+    (body) =>
+      entrance.useClients(entrance.findSession(head), async ({ client }) => ({
+        json: JSON.stringify(await handle(body, client)),
       })),
   );
 }

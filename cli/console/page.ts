@@ -12,6 +12,8 @@ export interface PageSettings {
   /** Whether the page hides the controls that make changes. */
   readonly isReadOnly: boolean;
   readonly hasLogins: boolean;
+  /** Whether every visitor acts as the anonymous subject. */
+  readonly isAnonymous: boolean;
   readonly hasSchemas: boolean;
   /** The prefix of the paths that the page requests, without a final slash. */
   readonly basePath: string;
@@ -45,6 +47,7 @@ function formatAttributes(settings: PageSettings): string {
   return [
     settings.isReadOnly ? "data-read-only " : "",
     settings.hasLogins ? "data-logins " : "",
+    settings.isAnonymous ? "data-anonymous " : "",
     settings.hasSchemas ? "data-schemas " : "",
     settings.basePath === "" ? "" : `data-base-path="${settings.basePath}" `,
   ].join("");

@@ -142,7 +142,13 @@ async function encode(
     );
   }
   if ("registryFailure" in encoder) return encoder;
-  return { bytes: Buffer.from(encoder.encode(json)).toString("base64") };
+  try {
+    return { bytes: Buffer.from(encoder.encode(json)).toString("base64") };
+  } catch (cause) {
+    if (!isProglogError(cause)) throw cause;
+    const message = `Cannot encode the ${role}: ${cause.message}`;
+    throw new ProglogError(cause.code, message, { cause });
+  }
 }
 
 /** Returns the response for an error of the registry, and rethrows any other. */

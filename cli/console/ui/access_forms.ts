@@ -68,7 +68,7 @@ const ROLE: Field = { label: "Role" };
 const PASSWORD: Field = { label: "Password", isSecret: true };
 const PERMISSIONS: Field = {
   label: "Permissions",
-  example: "consume:orders produce:shop-*",
+  example: "describe:cluster consume:orders produce:shop-*",
 };
 const GRANT_FIELDS = [
   { label: "Principal", example: "shop, role:NAME or *" },
@@ -84,7 +84,8 @@ const MECHANISMS = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
 export const FORMS = {
   user: {
     title: "New user",
-    description: "Without a password, the user gets a token for 30 days.",
+    description:
+      "The user logs in to the console and to Kafka clients with the password. Without one, the user gets a token for 30 days.",
     fields: [USER, { ...PERMISSIONS, isOptional: true }, {
       ...PASSWORD,
       isOptional: true,
@@ -99,7 +100,8 @@ export const FORMS = {
   },
   token: {
     title: "New token",
-    description: "The token is shown once. A missing user is created.",
+    description:
+      "The token logs in to the console, commands and clients. It is shown once. A missing user is created.",
     fields: [USER, { label: "Lifetime in days", example: "30" }],
     toChanges: ([subject = "", days = ""], { secret, createdMs }) =>
       put({
@@ -112,7 +114,7 @@ export const FORMS = {
   password: {
     title: "Set password",
     description:
-      "Connections with the old password end. A missing user is created.",
+      "The password logs in to the console and to Kafka clients. Connections with the old one end. A missing user is created.",
     fields: [USER, PASSWORD],
     toChanges: ([subject = "", secret = ""]) =>
       putPassword({ subject, secret }),

@@ -24,6 +24,8 @@ import { call } from "./api.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import { getNowMs } from "./clock.ts";
 import { errorMessage, formatCount, formatTime } from "./format.ts";
+import { Controls, getUser, renderDenial, useVerdict } from "./guard.ts";
+import { type Need, NEEDS } from "./needs.ts";
 import { usePolling } from "./polling.ts";
 import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
 import { getInputValue, html, isReadOnly, renderPollStatus } from "./view.ts";
@@ -64,6 +66,12 @@ export function AccessView({ path }: { readonly path: string }) {
   const [search, setSearch] = useState("");
   const [form, setForm] = useState<AccessForm>();
   const [result, setResult] = useState<AccessResult>();
+  const verdict = useVerdict(
+    tab.name === "quotas" ? NEEDS.viewQuotas() : NEEDS.viewAccess(),
+  );
+  const isDenied = verdict.kind === "denied";
+  // Everyone may list their own entries.
+  const filter = isDenied ? getUser()! : search.trim();
   const links = TABS.map(({ name }) =>
     html`<a href="#access/${name}" aria-current=${
       name === tab.name ? "page" : undefined
@@ -76,21 +84,30 @@ export function AccessView({ path }: { readonly path: string }) {
     <div class="head">
       <h2>Access</h2>
       <input type="search" placeholder="User or role:NAME" data-find
-        aria-label="Filter by user or role" value=${search}
+        aria-label="Filter by user or role" value=${search} disabled=${isDenied}
         onInput=${(event: Event) => setSearch(getInputValue(event))} />
     </div>
     <nav class="card tabs" aria-label="Kinds of entries">${links}</nav>
-    ${!isReadOnly() && html`<p class="bar">${buttons}</p>`}
+    <p class="bar">
+      <${Controls} needs=${getChangeNeeds(tab)}>${buttons}</${Controls}>
+    </p>
     ${result && renderNotices(result)}
-    <${EntryTable} key="${tab.name} ${search}" tab=${tab} search=${search
-      .trim()}
-      lastResult=${result} onAction=${setForm} />
+    ${isDenied &&
+      renderDenial("You cannot see the access of other users.", verdict.note)}
+    ${verdict.kind !== "pending" && html`
+      <${EntryTable} key="${tab.name} ${filter}" tab=${tab} search=${filter}
+        lastResult=${result} onAction=${setForm} />
+    `}
     <${ExplainForm} />
     ${form && html`
       <${AccessDialog} key=${form.title} form=${form} onDone=${setResult}
         onClose=${() => setForm(undefined)} />
     `}
   `;
+}
+
+function getChangeNeeds({ name }: Tab): Need[] {
+  return name === "quotas" ? NEEDS.changeQuotas() : NEEDS.changeAccess();
 }
 
 function renderNotices({ token, unconfirmed, issued, notes }: AccessResult) {
@@ -130,13 +147,19 @@ function EntryTable({ tab, search, lastResult, onAction }: TableProps) {
   ]);
   if (state.data === undefined) return renderPollStatus(state);
   const { entries, nextPage } = state.data;
-  const renderActions = (entry: Entry) =>
+  const renderButtons = (entry: Entry) =>
     listActions(entry).map(([label, form]) =>
       html`
         <button aria-label=${form.title}
           onClick=${() => onAction(form)}>${label}…</button>${" "}
       `
     );
+  const renderActions = (entry: Entry) =>
+    html`
+      <${Controls} needs=${getChangeNeeds(tab)} isQuiet>
+        ${renderButtons(entry)}
+      </${Controls}>
+    `;
   const columns: Column<Entry>[] = [["Entry", "rule", formatEntry]];
   if (entries.some(formatState)) {
     columns.push(["State", "", formatState], [

@@ -6,6 +6,7 @@ import { useEffect, useState } from "preact/hooks";
 import { findCurrentLeader } from "../../shared/current_leader.ts";
 import { call, CallError, GET_SERVERS, isDenied } from "./api.ts";
 import { getNowMs, updateSkew } from "./clock.ts";
+import { useVerdict } from "./guard.ts";
 import type {
   LogStatus,
   NodeStatus,
@@ -13,6 +14,7 @@ import type {
   Replica,
   Server,
 } from "./messages.ts";
+import { NEEDS } from "./needs.ts";
 import {
   computeSample,
   mergeSamples,
@@ -86,13 +88,18 @@ export const EMPTY_CLUSTER: Cluster = {
   isDenied: false,
 };
 
+const DENIED_CLUSTER: Cluster = { ...EMPTY_CLUSTER, isDenied: true };
+
 /**
  * A hook that polls the cluster and returns its latest state. Polling pauses
  * while the page is hidden.
  */
 export function useCluster(): Cluster {
   const [cluster, setCluster] = useState(EMPTY_CLUSTER);
+  // The poll does not wait for the verdict, which needs a leader.
+  const lacksGrant = useVerdict(NEEDS.viewCluster()).kind === "denied";
   useEffect(() => {
+    if (lacksGrant) return setCluster(EMPTY_CLUSTER);
     let timer = 0;
     let isUnmounted = false;
     let latest = EMPTY_CLUSTER;
@@ -116,8 +123,8 @@ export function useCluster(): Cluster {
       isUnmounted = true;
       clearTimeout(timer);
     };
-  }, []);
-  return cluster;
+  }, [lacksGrant]);
+  return lacksGrant ? DENIED_CLUSTER : cluster;
 }
 
 /** Polls all nodes once. If that fails, it returns the previous state with the failure. */

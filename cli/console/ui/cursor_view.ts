@@ -21,6 +21,7 @@ import {
 import { formatGroupLink, renderPartitionLink } from "./links.ts";
 import { Menu } from "./menu.ts";
 import type { Cursor } from "./messages.ts";
+import { NEEDS } from "./needs.ts";
 import { useResolver } from "./partitions.ts";
 import { usePolling } from "./polling.ts";
 import { ResetDialog } from "./reset_dialog.ts";
@@ -96,8 +97,10 @@ function createColumns(
   const renderActions = (cursor: Cursor) =>
     html`
       <${Menu} label="Actions for ${describePartition(cursor)}" items=${[
-        ["Reset…", () => onOpen({ action: "reset", cursor })],
-        ["Delete…", () => onOpen({ action: "delete", cursor })],
+        ["Reset…", () =>
+          onOpen({ action: "reset", cursor }), NEEDS.resetCursor(cursor)],
+        ["Delete…", () =>
+          onOpen({ action: "delete", cursor }), NEEDS.deleteCursor(cursor)],
       ]} />
     `;
   return [

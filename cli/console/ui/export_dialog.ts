@@ -42,7 +42,11 @@ export function ExportDialog(props: Props): ComponentChild {
     event.preventDefault();
     download(result, name);
   };
-  const flags = `--json-input${kind === "topic" ? " --keep-partitions" : ""}`;
+  const flags = [
+    "--json-input",
+    kind === "topic" && "--keep-partitions",
+    query.decodes && "--schema-registry URL",
+  ].filter(Boolean).join(" ");
   const hint =
     `To import the file, run \`proglog produce --topic NAME ${flags} < FILE\`.`;
   const status = isDone ? renderResult(result) : `Reading: ${progress}`;
@@ -68,13 +72,14 @@ export function ExportDialog(props: Props): ComponentChild {
 
 function collect(
   result: RecordExport,
-  { source, query: { start, filter }, rows }: Props,
+  { source, query: { start, filter, decodes }, rows }: Props,
   signal: AbortSignal,
 ): Promise<void> {
   if (start.kind === "newest") return result.collect([rows.toReversed()]);
   const range = { ...toStartFields(start), atEnd: "AT_END_STOP" } as const;
   const batches = readRows(source, range, {
     signal,
+    decodes,
     // The page's header reports an outage, and the user can stop the export.
     onReconnect: () => {},
     onOmit: (reason, count) => result.omit(reason, count),

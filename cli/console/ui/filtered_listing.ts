@@ -12,7 +12,7 @@ import { call } from "./api.ts";
 import { usePolling } from "./polling.ts";
 import { html } from "./view.ts";
 
-const POLL_INTERVAL_MS = 60_000;
+const POLL_INTERVAL_MS = 10_000;
 
 /** The kind of resource in a listing. Topics have the kind "log". */
 type ListedKind = "log" | "group" | "cursor" | "queue" | "transaction";

@@ -15,6 +15,7 @@ import {
   type TrackedGroup,
   useGroup,
 } from "./group_list.ts";
+import { ActionButton, Readable } from "./guard.ts";
 import {
   compareByUrgency,
   findTrend,
@@ -35,16 +36,25 @@ import type {
   GroupMember,
   GroupPartition,
 } from "./messages.ts";
+import { NEEDS } from "./needs.ts";
 import { ResetGroupDialog } from "./reset_dialog.ts";
 import { ShareGroupQueues, ShareGroupSettings } from "./share_group.ts";
 import { renderTable } from "./table.ts";
-import { html, isReadOnly, renderPollStatus, renderTitle } from "./view.ts";
+import { html, renderPollStatus, renderTitle } from "./view.ts";
 
 /** The number of rows that each table shows at first. */
 const INITIAL_ROWS = 20;
 
 /** Renders the page of a consumer group. */
 export function GroupView({ name }: { readonly name: string }) {
+  return html`
+    <${Readable} needs=${NEEDS.viewGroup(name)} noun="this group">
+      <${GroupPage} name=${name} />
+      </${Readable}>
+  `;
+}
+
+function GroupPage({ name }: { readonly name: string }) {
   const [dialogKind, setDialogKind] = useState<"reset" | "delete">();
   const { data: tracked, failure } = useGroup(name, dialogKind);
   const group = tracked?.group;
@@ -57,11 +67,13 @@ export function GroupView({ name }: { readonly name: string }) {
         ${renderTitle("Groups", name)}
         <p class="quiet subtitle">${group ? describeGroup(group) : " "}</p>
       </div>
-      ${group && !isReadOnly() && html`
-        ${group.type !== "share" &&
-          html`<button onClick=${() => setDialogKind("reset")}>Reset…</button>`}
+      ${group && html`
+        ${group.type !== "share" && html`
+          <${ActionButton} needs=${NEEDS.resetGroup(name)}
+            onClick=${() => setDialogKind("reset")}>Reset…</${ActionButton}>
+        `}
         <${Menu} label="Actions for ${name}" items=${[
-          ["Delete…", () => setDialogKind("delete")],
+          ["Delete…", () => setDialogKind("delete"), NEEDS.deleteGroup(name)],
         ]} />
       `}
     </div>

@@ -1,5 +1,4 @@
 /** API calls that list, retry and discard the jobs of a work queue. */
-import { encodeBase64 } from "../../text/record_to_json.ts";
 import { call } from "./api.ts";
 import type { Job, JobChanges, Queue, Schedule } from "./messages.ts";
 import { isUnsupportedCallError, type Tab } from "./queue_list.ts";
@@ -15,8 +14,10 @@ export const JOBS_PER_PAGE = 50;
  */
 const REQUESTS_PER_PAGE_MAX = 8;
 const JOBS_PER_REQUEST = 500;
-const RETRY_METHOD = "proglog.v1.Queues/RetryJobs";
-const DISCARD_METHOD = "proglog.v1.Queues/DiscardJobs";
+/** The method that makes open jobs due, and dead jobs open. */
+export const RETRY_METHOD = "proglog.v1.Queues/RetryJobs";
+/** The method that makes open jobs dead, and resolves dead jobs. */
+export const DISCARD_METHOD = "proglog.v1.Queues/DiscardJobs";
 
 const JOB_STATE_BY_TAB: Readonly<Record<Tab, string>> = {
   open: "JOB_STATE_UNSPECIFIED",
@@ -200,31 +201,18 @@ export async function listOtherQueues(
 /**
  * Retries or discards jobs. Returns the number of jobs changed and the reason
  * why each other job was skipped. If `drop` is set, discarded jobs are not
- * written to the dead-letter log. `value` is the corrected value of one dead job.
+ * written to the dead-letter log.
  */
 export async function changeJobs(
   { log, name: queue }: QueueName,
-  { action, selection, drop, value }: {
+  { action, selection, drop }: {
     readonly action: JobAction;
     readonly selection: JobSelection;
     readonly drop: boolean;
-    readonly value: string | undefined;
   },
 ): Promise<{ changed: number; skipped: string[] }> {
   const method = action === "retry" ? RETRY_METHOD : DISCARD_METHOD;
-  const request = {
-    ...{ log, queue, drop, reason: "discarded in the console" },
-    value: value && encodeBase64(new TextEncoder().encode(value)),
-  };
-  if (value !== undefined) {
-    // An older agent would ignore the value, and run the job with its former one.
-    const dryRun = { ...request, ...selection, dryRun: true };
-    if (!(await call<JobChanges>(method, dryRun)).acceptsValue) {
-      throw new Error(
-        "Cannot correct the value: the node is older than 0.9.0",
-      );
-    }
-  }
+  const request = { log, queue, drop, reason: "discarded in the console" };
   const { offsets } = selection;
   let changed = 0;
   const skipped: string[] = [];

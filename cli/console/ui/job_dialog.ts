@@ -4,7 +4,6 @@ import { formatQueueTitle } from "../../../core/text/vocabulary.ts";
 import {
   changeJobs,
   formatJobState,
-  getJob,
   type JobAction,
   type JobSelection,
   listOtherQueues,
@@ -12,17 +11,22 @@ import {
   selectAllJobs,
   toJobSelection,
 } from "./job_api.ts";
+import { correctJob, type Draft, loadDraft } from "./job_correction.ts";
 import type { Job, Queue } from "./messages.ts";
 import { usePartitions } from "./partitions.ts";
 import { formatPartitionSuffix, type Tab } from "./queue_list.ts";
-import { decodeBase64 } from "./rows.ts";
 import { getInputValue, html } from "./view.ts";
 import { errorMessage, pluralize } from "./format.ts";
+
+const OPEN_CORRECTION_EFFECT =
+  "The job is stopped as a dead job, and then runs with this value and no failed attempts. Later jobs with its key may run first.";
 
 /** An action on one job, or on all jobs of a tab. */
 export interface JobRequest {
   readonly action: JobAction;
   readonly target: Job | Tab;
+  /** Whether a retry starts with the editor of the job's value. */
+  readonly isCorrection?: boolean;
 }
 
 /** The message that the page shows after an action. */
@@ -54,18 +58,21 @@ export function JobDialog(props: Props) {
     isWholeTab ? undefined : toJobSelection(target),
   );
   const [drop, setDrop] = useState(false);
-  /** The corrected value of a dead job, or undefined if the job keeps its value. */
-  const [value, setValue] = useState<string>();
+  /** The corrected value, or undefined if the job keeps its value. */
+  const [draft, setDraft] = useState<Draft>();
   const [otherQueues, setOtherQueues] = useState<readonly string[]>([]);
   const [failure, setFailure] = useState("");
   const [isBusy, setBusy] = useState(false);
   useEffect(() => {
     dialog.current?.showModal();
+    if (props.isCorrection) startCorrection();
     if (!isWholeTab) return;
     selectAllJobs(queue, target)
       .then(setSelection, (error) => setFailure(errorMessage(error)));
   }, []);
   const showFailure = (error: unknown) => setFailure(errorMessage(error));
+  const startCorrection = () =>
+    loadDraft(queue, target as Job).then(setDraft, showFailure);
   const retriesDead = action === "retry" && state === "dead";
   useEffect(() => {
     if (!retriesDead || selection === undefined) return;
@@ -81,17 +88,20 @@ export function JobDialog(props: Props) {
     partitionCount: props.queue.partitionCount ?? 1,
   });
   const label = action === "retry" ? "Retry" : "Discard";
+  // A correction that has failed to load must not turn into a retry of the former data.
+  const canSubmit = !isBusy && selection !== undefined &&
+    (draft !== undefined || !props.isCorrection);
+  const effect = draft !== undefined && state !== "dead"
+    ? OPEN_CORRECTION_EFFECT
+    : describeEffect({ action, state, drop });
   const handleSubmit = async (event: Event) => {
     event.preventDefault();
-    if (selection === undefined) return;
+    if (!canSubmit) return;
     setBusy(true);
     try {
-      const counts = await changeJobs(queue, {
-        action,
-        selection,
-        drop,
-        value,
-      });
+      const counts = draft === undefined
+        ? await changeJobs(queue, { action, selection, drop })
+        : await applyDraft(queue, target as Job, draft);
       result.current = summarizeResult({ action, target, place }, counts);
       dialog.current?.close();
     } catch (error) {
@@ -103,8 +113,10 @@ export function JobDialog(props: Props) {
     <dialog ref=${dialog} aria-labelledby="job-title"
       onClose=${() => onClose(result.current)}>
       <form onSubmit=${handleSubmit}>
-        <h2 id="job-title">${label} ${subject}${place}</h2>
-        <p>${describeEffect({ action, state, drop })}</p>
+        <h2 id="job-title">${props.isCorrection
+          ? "Correct"
+          : label} ${subject}${place}</h2>
+        <p>${effect}</p>
         ${otherQueues.length > 0 &&
           html`
             <p
@@ -112,11 +124,11 @@ export function JobDialog(props: Props) {
                 .map((name) => formatQueueTitle(locate(queue.log).topic, name))
                 .join(", ")}.</p>
           `}
-        ${retriesDead && !isWholeTab && html`
-          <${ValueEditor} value=${value} onChange=${setValue}
-            onEdit=${() =>
-              readValue(queue, target).then(setValue, showFailure)} />
+        ${retriesDead && !isWholeTab && !props.isCorrection && !draft && html`
+          <p><button type="button" onClick=${startCorrection}>
+            Correct the value</button></p>
         `}
+        ${draft && renderEditor(draft, setDraft)}
         ${action === "discard" && state !== "dead" && html`
           <label class="choice"><input type="checkbox" checked=${drop}
             onChange=${() =>
@@ -127,38 +139,29 @@ export function JobDialog(props: Props) {
           <button type="button" onClick=${() => dialog.current?.close()}>
             Cancel</button>
           <button class=${action === "retry" ? "main" : "danger"}
-            disabled=${isBusy || selection === undefined}>${label}</button>
+            disabled=${!canSubmit}>${label}</button>
         </p>
       </form>
     </dialog>
   `;
 }
 
-/** Renders a button that starts the correction of a value, and then the text field. */
-function ValueEditor({ value, onEdit, onChange }: {
-  readonly value: string | undefined;
-  readonly onEdit: () => void;
-  readonly onChange: (value: string) => void;
-}) {
-  if (value === undefined) {
-    return html`<p><button type="button" onClick=${onEdit}>Correct the value</button></p>`;
-  }
+function renderEditor(draft: Draft, onChange: (draft: Draft) => void) {
+  const handleInput = (event: Event) =>
+    onChange({ ...draft, text: getInputValue(event) });
   return html`
     <label class="field">Value
-      <textarea rows="7" spellcheck="false" value=${value}
-        onInput=${(event: Event) => onChange(getInputValue(event))} /></label>
+      <textarea rows="10" spellcheck="false" value=${draft.text}
+        onInput=${handleInput} /></label>
+    ${draft.schemaLabel !== "" &&
+      html`<p class="quiet">The JSON is encoded with ${draft.schemaLabel}.</p>`}
   `;
 }
 
-/** Fetches the whole value of a job as text. Throws if it is not UTF-8. */
-async function readValue(queue: QueueName, job: Job): Promise<string> {
-  const { record } = await getJob(queue, job);
-  const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-  try {
-    return decoder.decode(decodeBase64(record?.value ?? ""));
-  } catch (cause) {
-    throw new Error("Cannot edit the value: it is not UTF-8 text", { cause });
-  }
+/** Encodes the edited value, and retries the job with it. */
+async function applyDraft(queue: QueueName, job: Job, draft: Draft) {
+  await correctJob(queue, { job, value: await draft.encode(draft.text) });
+  return { changed: 1, skipped: [] };
 }
 
 function describeEffect({ action, state, drop }: {

@@ -11,17 +11,28 @@ import {
   isDueTimeKnown,
 } from "../../../core/text/due_times.ts";
 import { formatElapsed } from "../../../core/text/units.ts";
+import type { ComponentChild } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { describePartition } from "../../../core/text/vocabulary.ts";
 import { call } from "./api.ts";
 import { getNowMs } from "./clock.ts";
-import { formatJobState, getJob, type QueueName } from "./job_api.ts";
+import { Controls } from "./guard.ts";
+import { formatJobState, type QueueName } from "./job_api.ts";
 import type { JobRequest } from "./job_dialog.ts";
+import {
+  decodeJob,
+  getWholeJob,
+  identifyData,
+  toRow,
+  useDecodedRows,
+} from "./job_rows.ts";
 import type { Job, LogInfo, WireRecord } from "./messages.ts";
+import { type Need, NEEDS, type Reader } from "./needs.ts";
 import { type Locate, usePartitions } from "./partitions.ts";
 import { RecordDetails } from "./record_list.ts";
 import { Row } from "./rows.ts";
-import { html, isReadOnly } from "./view.ts";
+import { hasRegistry } from "./schema_api.ts";
+import { html, renderFailure, renderRegistryHint } from "./view.ts";
 import {
   errorMessage,
   formatAge,
@@ -58,10 +69,16 @@ export function JobList({ jobs, ...props }: Props) {
     `${getPartitionName(job)}${job.letter === undefined ? "" : ".dead"}`;
   const names = [...jobs.map(getPartitionName), ...jobs.map(getLogName)];
   const logs = useLogs([...new Set(names)].sort());
+  const decoded = useDecodedRows(props.queue, jobs);
+  const needsHint = !hasRegistry() &&
+    jobs.some((job) => toRow(job)?.isFramed("value"));
   return html`
+    ${renderFailure(decoded.failure)}
+    ${needsHint && renderRegistryHint()}
     <ol class="card jobs" aria-label="Jobs">${jobs.map((job) =>
       html`
         <${JobItem} key=${`${job.log} ${job.offset} ${job.letter}`} job=${job} locate=${locate}
+          row=${decoded.data?.get(identifyData(job)) ?? toRow(job)}
           log=${logs.get(getLogName(job))} partition=${logs.get(
             getPartitionName(job),
           )} ...${props} />
@@ -88,10 +105,11 @@ function useLogs(
 }
 
 function JobItem(
-  { job, queue, locate, log, partition, isExpanded = false, onRequest }:
+  { job, row, queue, locate, log, partition, isExpanded = false, onRequest }:
     & Omit<Props, "jobs">
     & {
       readonly job: Job;
+      readonly row: Row | undefined;
       readonly locate: Locate;
       readonly log: LogInfo | undefined;
       readonly partition: LogInfo | undefined;
@@ -99,17 +117,10 @@ function JobItem(
 ) {
   const [isOpen, setOpen] = useState(isExpanded);
   const state = formatJobState(job);
-  const row = toRow(job);
   const result = toResultRow(job);
   const isFinished = state === "done" || state === "resolved";
-  // A retry makes a job due, which these already are.
-  const isDue = state === "ready" || state === "blocked" ||
-    (state === "retrying" && Number(job.dueMs) <= getNowMs());
-  const renderActionButton = (action: JobRequest["action"], label: string) =>
-    html`
-      <button aria-label="${label} job ${job.offset}"
-        onClick=${() => onRequest({ action, target: job })}>${label}</button>
-    `;
+  const place = job.log || queue.log;
+  const reader = { log: place, topic: locate(place).topic, name: queue.name };
   return html`
     <li>
       <div class="job">
@@ -132,43 +143,83 @@ function JobItem(
           onClick=${() => setOpen(!isOpen)}>${row === undefined
             ? "The job's data is no longer stored."
             : renderPreview(row)}</button>
-        ${!isFinished && !isReadOnly() &&
-          html`<p class="job-actions">${
-            !isDue && renderActionButton("retry", "Retry")
-          }${renderActionButton("discard", "Discard")}</p>`}
+        ${!isFinished && renderActions(job, reader, onRequest)}
       </div>
-      ${isOpen &&
-        (isExpanded
-          ? renderDetails(job)
-          : html`<${JobDetails} queue=${queue} job=${job} />`)}
+      ${isOpen && html`
+        <${JobDetails} key=${identifyData(job)} queue=${queue} job=${job}
+          isWhole=${isExpanded} />
+      `}
     </li>
   `;
 }
 
+function renderActions(job: Job, queue: Reader, onRequest: Props["onRequest"]) {
+  const state = formatJobState(job);
+  // A retry makes a job due, which these already are.
+  const isDue = state === "ready" || state === "blocked" ||
+    (state === "retrying" && Number(job.dueMs) <= getNowMs());
+  const renderButton = (label: string, request: Omit<JobRequest, "target">) =>
+    html`
+      <button aria-label="${label} job ${job.offset}"
+        onClick=${() =>
+          onRequest({ ...request, target: job })}>${label}</button>
+    `;
+  const retry = renderButton("Retry", { action: "retry" });
+  const correct = renderButton("Correct", {
+    action: "retry",
+    isCorrection: true,
+  });
+  const discard = renderButton("Discard", { action: "discard" });
+  const guard = (needs: readonly Need[], ...buttons: ComponentChild[]) =>
+    html`<${Controls} needs=${needs}>${buttons}</${Controls}>`;
+  const controls = state === "dead"
+    ? [
+      guard(NEEDS.retryDeadJob(queue), retry, correct),
+      guard(NEEDS.manageQueue(queue), discard),
+    ]
+    : [
+      state === "retrying" && guard(NEEDS.correctOpenJob(queue), correct),
+      guard(NEEDS.manageQueue(queue), !isDue && retry, discard),
+    ];
+  return html`<p class="job-actions">${controls}</p>`;
+}
+
 function renderPreview(row: Row) {
   const key = row.hasKey && html`<span class="key">${row.key} </span>`;
-  return html`${key}${row.preview("auto") || "(empty)"}`;
+  const mark = row.isUndecodable && html`<i class="warn">not decoded </i>`;
+  return html`${key}${mark}${row.preview("auto") || "(empty)"}`;
 }
 
-/** Fetches and shows the details of a job, which the list response truncates. */
-function JobDetails(
-  { queue, job }: { readonly queue: QueueName; readonly job: Job },
-) {
-  const [fullJob, setFullJob] = useState<Job>();
-  const [message, setMessage] = useState("Loading…");
+interface DetailsProps {
+  readonly queue: QueueName;
+  readonly job: Job;
+  /** Whether `job` has its complete record, which a list response truncates. */
+  readonly isWhole: boolean;
+}
+
+/** Fetches, decodes and shows the details of a job. */
+function JobDetails({ queue, job, isWhole }: DetailsProps) {
+  const [fetchedJob, setFetchedJob] = useState<Job>();
+  const [row, setRow] = useState<Row>();
+  const [failure, setFailure] = useState("");
   useEffect(() => {
-    getJob({ ...queue, log: job.log || queue.log }, job).then(
-      setFullJob,
-      (error) => setMessage(errorMessage(error)),
-    );
+    const load = async () => {
+      const wholeJob = isWhole ? job : await getWholeJob(queue, job);
+      setFetchedJob(wholeJob);
+      setRow(await decodeJob(queue, wholeJob));
+    };
+    load().catch((error) => setFailure(errorMessage(error)));
   }, []);
-  return fullJob === undefined
-    ? html`<p class="record-details quiet">${message}</p>`
-    : renderDetails(fullJob);
+  const wholeJob = isWhole ? job : fetchedJob;
+  return [
+    failure !== "" && html`<p class="record-details bad">${failure}</p>`,
+    wholeJob === undefined
+      ? failure === "" && html`<p class="record-details quiet">Loading…</p>`
+      : renderDetails(wholeJob, row ?? toRow(wholeJob)),
+  ];
 }
 
-function renderDetails(job: Job) {
-  const row = toRow(job);
+function renderDetails(job: Job, row: Row | undefined) {
   const renderText = (label: string, text = "") =>
     text !== "" && html`
       <section class="record-details" aria-label="${label} of job ${job
@@ -189,14 +240,6 @@ function toResultRow({ result }: Job): Row | undefined {
   if (result === undefined) return undefined;
   const record = { key: "", value: result } as WireRecord;
   return new Row(record, { offset: 0, appendTimeMs: 0 });
-}
-
-function toRow({ record, offset, appendTimeMs }: Job): Row | undefined {
-  const position = {
-    offset: Number(offset),
-    appendTimeMs: Number(appendTimeMs),
-  };
-  return record && new Row(record, position);
 }
 
 /** Names the event that the append time of a job records. */

@@ -14,8 +14,21 @@ export interface Route {
 
 /** Parses a URL fragment such as "#topics/orders". */
 export function parseRoute(hash: string): Route {
-  const [view = "", ...segments] = decodeFragment(hash).split("/");
+  const [view = "", ...segments] = decodeFragment(splitFragment(hash).page)
+    .split("/");
   return { view: view || "#overview", path: segments.join("/") };
+}
+
+/**
+ * Splits a fragment such as "#topics/orders?search=plums" at its "?". Only the pages of
+ * topics have parameters, because the names on other pages may contain that character.
+ */
+export function splitFragment(
+  hash: string,
+): { page: string; parameters: string } {
+  const [, page = hash, parameters = ""] =
+    /^(#(?:topics|logs)\/[^?]*)\?(.*)$/s.exec(hash) ?? [];
+  return { page, parameters };
 }
 
 function decodeFragment(hash: string): string {

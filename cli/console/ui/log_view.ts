@@ -3,6 +3,8 @@ import { useRef, useState } from "preact/hooks";
 import { describePartition } from "../../../core/text/vocabulary.ts";
 import { call } from "./api.ts";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
+import { ActionButton, Readable } from "./guard.ts";
+import { NEEDS } from "./needs.ts";
 import { renderRestoreNotices } from "./restore_notice.ts";
 import { formatRetention, type RetentionDefaults } from "./summary.ts";
 import { renderTopicLink, renderTopicTabs } from "./links.ts";
@@ -20,13 +22,7 @@ import {
 import { Records } from "./records.ts";
 import { RetentionDialog } from "./retention.ts";
 import { renderWithheldNotice } from "./transaction_table.ts";
-import {
-  getInputValue,
-  html,
-  isReadOnly,
-  renderPollFailure,
-  renderTitle,
-} from "./view.ts";
+import { getInputValue, html, renderPollFailure, renderTitle } from "./view.ts";
 import {
   formatBytes,
   formatCount,
@@ -45,7 +41,17 @@ interface ViewProps {
 }
 
 /** Renders the page of a log. */
-export function LogView({ name, defaults }: ViewProps) {
+export function LogView(props: ViewProps) {
+  return html`
+    <${Readable} needs=${NEEDS.viewTopic({
+      log: props.name,
+    })} noun="this topic">
+      <${LogPage} ...${props} />
+      </${Readable}>
+  `;
+}
+
+function LogPage({ name, defaults }: ViewProps) {
   const [dialogKind, setDialogKind] = useState<DialogKind>();
   const { data: log, failure } = usePolling(
     () => call<LogInfo>("proglog.v1.Logs/Describe", { name }),
@@ -60,6 +66,7 @@ export function LogView({ name, defaults }: ViewProps) {
     ? 0
     : Number(log.nextOffset) - Number(log.stableOffset);
   const title = log === undefined ? "" : formatTitle(log);
+  const place = { log: name, topic: log?.topic };
   return html`
     <div class="head">
       <div>
@@ -68,14 +75,16 @@ export function LogView({ name, defaults }: ViewProps) {
           ? " "
           : describeLog(log, defaults)}</p>
       </div>
-      ${!isReadOnly() && html`
-        <button class="main" onClick=${() => setDialogKind("produce")}>
-          New record</button>
-      `}
+      <${ActionButton} class="main" needs=${NEEDS.append(place)}
+        onClick=${() => setDialogKind("produce")}>New record</${ActionButton}>
       <${Menu} label="Actions for ${title}" items=${[
-        ["Change retention…", () => setDialogKind("retention")],
-        ["Trim…", () => setDialogKind("trim")],
-        ["Delete…", () => setDialogKind("delete")],
+        [
+          "Change retention…",
+          () => setDialogKind("retention"),
+          NEEDS.configure(place),
+        ],
+        ["Trim…", () => setDialogKind("trim"), NEEDS.deleteRecords(place)],
+        ["Delete…", () => setDialogKind("delete"), NEEDS.deleteRecords(place)],
       ]} />
     </div>
     ${renderPollFailure({ data: log, failure })}
@@ -85,7 +94,8 @@ export function LogView({ name, defaults }: ViewProps) {
     ${name.endsWith(".dead") && html`<${DeadJobLinks} log=${name} />`}
     ${log !== undefined && log.topic === undefined &&
       renderTopicTabs({ name, partitionCount: 1 }, "records")}
-    <${Records} key=${readKey} kind="log" name=${name} title=${title} />
+    <${Records} key=${readKey} kind="log" name=${name} title=${title}
+      topic=${log?.topic} />
     ${dialogKind !== undefined && log !== undefined && html`
       <${LogDialog} kind=${dialogKind} log=${log} onClose=${() =>
         setDialogKind(undefined)} />
@@ -169,6 +179,7 @@ function LogDialog({ kind, log, onClose }: DialogProps) {
   if (kind === "produce") {
     return html`
       <${ProduceDialog} kind="log" name=${name} title=${formatTitle(log)}
+        topic=${log.topic}
         isCompacted=${log.settings
           ?.compaction?.enabled === true}
         onClose=${onClose} />

@@ -1,11 +1,14 @@
 /** A pop-up menu of actions. */
-import { useId } from "preact/hooks";
+import { useId, useState } from "preact/hooks";
+import { Controls } from "./guard.ts";
+import type { Need } from "./needs.ts";
 import { html, isReadOnly } from "./view.ts";
 
-/** An item of a menu. It is disabled if it has no action. */
+/** An item of a menu. It is disabled if it has no action, or if the user lacks a need. */
 export type MenuItem = readonly [
   name: string,
   action: (() => void) | undefined,
+  needs: readonly Need[],
 ];
 
 interface Props {
@@ -23,15 +26,23 @@ interface Props {
  */
 export function Menu({ label, items }: Props) {
   const id = useId();
+  // A table has a menu in each row, so only an open one asks for permissions.
+  const [isOpen, setOpen] = useState(false);
   if (isReadOnly()) return null;
+  const handleToggle = ({ newState }: ToggleEvent) =>
+    setOpen(newState === "open");
+  const buttons = items.map(([name, action, needs]) =>
+    html`
+      <${Controls} key=${name} needs=${isOpen ? needs : []}>
+        <button popovertarget=${id} popovertargetaction="hide"
+          disabled=${action === undefined} onClick=${action}>${name}</button>
+        </${Controls}>
+    `
+  );
   return html`
     <button class="quiet-button" popovertarget=${id} aria-label=${label}>
       <span aria-hidden="true">•••</span></button>
-    <div popover id=${id} class="menu">${items.map(([name, action]) =>
-      html`
-        <button key=${name} popovertarget=${id} popovertargetaction="hide"
-          disabled=${action === undefined} onClick=${action}>${name}</button>
-      `
-    )}</div>
+    <div popover id=${id} class="menu"
+      onbeforetoggle=${handleToggle}>${buttons}</div>
   `;
 }

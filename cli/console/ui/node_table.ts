@@ -11,6 +11,7 @@ import type { Node } from "./cluster_state.ts";
 import { errorMessage, formatBytes, formatDuration } from "./format.ts";
 import { Menu, type MenuItem } from "./menu.ts";
 import type { NodeStatus } from "./messages.ts";
+import { NEEDS } from "./needs.ts";
 import { html, renderFailure, renderRecordCount } from "./view.ts";
 
 type Action = Pick<Change, "method" | "request" | "node">;
@@ -119,12 +120,13 @@ function NodeRow({ node, onAction, onRequestConfirmation }: RowProps) {
     });
   const isResponding = status !== undefined;
   const canLead = isResponding && !isDrained && !server.isLeader;
+  const needs = NEEDS.operateNodes();
   const items: MenuItem[] = [
-    ["Make leader", canLead ? makeLeader : undefined],
+    ["Make leader", canLead ? makeLeader : undefined, needs],
     isDrained
-      ? ["Return to service", endDrain]
-      : ["Drain…", isResponding ? drain : undefined],
-    ["Remove…", () => onRequestConfirmation({ action: "remove", node })],
+      ? ["Return to service", endDrain, needs]
+      : ["Drain…", isResponding ? drain : undefined, needs],
+    ["Remove…", () => onRequestConfirmation({ action: "remove", node }), needs],
   ];
   return html`
     <tr class=${isUnreachable || isMissing ? "unreachable" : ""}>

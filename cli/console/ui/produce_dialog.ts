@@ -1,11 +1,11 @@
 /** The dialog that appends a record to a log or a topic. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import { TOMBSTONE_FLAG } from "../../../core/log/record/record.ts";
-import { encodeBase64 } from "../../text/record_to_json.ts";
 import { call } from "./api.ts";
 import { errorMessage, formatCount } from "./format.ts";
 import type { TopicAppend } from "./messages.ts";
 import type { RecordSource } from "./record_source.ts";
+import { useSchemaChoice } from "./schema_choice.ts";
 import { getInputValue, html } from "./view.ts";
 
 interface Props extends RecordSource {
@@ -18,28 +18,37 @@ interface Props extends RecordSource {
  * Renders a form that appends one record. It stays open for the next record.
  */
 export function ProduceDialog(props: Props) {
-  const { name, title = name, isCompacted, onClose } = props;
+  const { name, topic = name, title = name, isCompacted, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [value, setValue] = useState("");
   const [key, setKey] = useState("");
   const [isTombstone, setIsTombstone] = useState(false);
   const [status, setStatus] = useState({ kind: "good", text: "" });
+  const [isBusy, setBusy] = useState(false);
+  const keySchema = useSchemaChoice({ topic, role: "key" });
+  const valueSchema = useSchemaChoice({ topic, role: "value" });
+  const canAppend = !isBusy && (key === "" || keySchema.isMade) &&
+    (isTombstone || valueSchema.isMade);
   useEffect(() => dialog.current?.showModal(), []);
   const handleSubmit = async (event: Event) => {
     event.preventDefault();
-    const record = {
-      key: encodeText(key),
-      ...(isTombstone
-        ? { flags: TOMBSTONE_FLAG }
-        : { value: encodeText(value) }),
-    };
+    if (!canAppend) return;
+    setBusy(true);
     try {
+      // The cluster chooses the partition from the encoded key, as Kafka's producers do.
+      const record = {
+        key: key === "" ? "" : await keySchema.encode(key),
+        ...(isTombstone
+          ? { flags: TOMBSTONE_FLAG }
+          : { value: await valueSchema.encode(value) }),
+      };
       const text = await appendRecord(props, record);
       setStatus({ kind: "good", text });
       setValue("");
     } catch (error) {
       setStatus({ kind: "bad", text: errorMessage(error) });
     }
+    setBusy(false);
   };
   const submitOnCtrlEnter = (event: KeyboardEvent) => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
@@ -55,9 +64,11 @@ export function ProduceDialog(props: Props) {
             disabled=${isTombstone}
             onInput=${(event: Event) =>
               setValue(getInputValue(event))} /></label>
+        ${!isTombstone && valueSchema.fields}
         <label class="field">${isCompacted ? "Key" : "Key (optional)"}
           <input required=${isCompacted} value=${key} spellcheck="false"
             onInput=${(event: Event) => setKey(getInputValue(event))} /></label>
+        ${key !== "" && keySchema.fields}
         ${isCompacted && html`
           <label><input type="checkbox" checked=${isTombstone}
             onChange=${() =>
@@ -70,7 +81,7 @@ export function ProduceDialog(props: Props) {
           <span class="quiet">Ctrl+Enter appends</span>
           <button type="button" onClick=${() => dialog.current?.close()}>
             Close</button>
-          <button class="main">Append</button>
+          <button class="main" disabled=${!canAppend}>Append</button>
         </p>
       </form>
     </dialog>
@@ -100,8 +111,4 @@ export async function appendRecord(
   const { partition, offset } = offsets[0]!;
   const position = `at offset ${formatCount(Number(offset))}`;
   return `Appended to partition ${partition} ${position}`;
-}
-
-function encodeText(text: string): string {
-  return encodeBase64(new TextEncoder().encode(text));
 }

@@ -5,12 +5,14 @@ import { capitalize } from "../../../core/text/vocabulary.ts";
 import { describeMissingPartitions } from "../../shared/missing_partitions.ts";
 import { call } from "./api.ts";
 import { ChangeDialog } from "./change_dialog.ts";
+import { ActionButton, Readable } from "./guard.ts";
 import { findJob, getJob, isTab, type JobPage, listJobs } from "./job_api.ts";
 import { type ActionResult, JobDialog, type JobRequest } from "./job_dialog.ts";
 import { JobList } from "./job_list.ts";
 import { renderTopicLink } from "./links.ts";
 import { Menu } from "./menu.ts";
 import type { Queue } from "./messages.ts";
+import { NEEDS } from "./needs.ts";
 import { fetchPartitionCount } from "./partitions.ts";
 import { usePolling } from "./polling.ts";
 import {
@@ -32,13 +34,7 @@ import { QueueNotices } from "./queue_problems.ts";
 import { needsNotice, renderOldestDueJob } from "./queues_view.ts";
 import { ResetDialog } from "./reset_dialog.ts";
 import { ScheduleTable } from "./schedule_table.ts";
-import {
-  getInputValue,
-  html,
-  isReadOnly,
-  renderPollFailure,
-  renderTitle,
-} from "./view.ts";
+import { getInputValue, html, renderPollFailure, renderTitle } from "./view.ts";
 import {
   errorMessage,
   formatCount,
@@ -56,6 +52,15 @@ const PARTITION_POLL_INTERVAL_MS = 30_000;
  * ":TAB", ":OFFSET" or ":id:ID".
  */
 export function QueueView({ path }: { readonly path: string }) {
+  const [log = ""] = path.split(":");
+  return html`
+    <${Readable} needs=${NEEDS.read({ log })} noun="the queues of this topic">
+      <${QueuePage} path=${path} />
+      </${Readable}>
+  `;
+}
+
+function QueuePage({ path }: { readonly path: string }) {
   const [log = "", name = "", target = "", ...idParts] = path.split(":");
   const id = idParts.join(":");
   const [result, setResult] = useState<ActionResult & { path: string }>();
@@ -91,9 +96,13 @@ export function QueueView({ path }: { readonly path: string }) {
       </div>
       ${queue !== undefined && html`
         <${Menu} label="Actions for ${title}" items=${[
-          [queue.isPaused ? "Resume" : "Pause", () => handlePause(queue)],
-          ["Reset…", () => setDialogKind("reset")],
-          ["Delete…", () => setDialogKind("delete")],
+          [
+            queue.isPaused ? "Resume" : "Pause",
+            () => handlePause(queue),
+            NEEDS.manageQueue(queue),
+          ],
+          ["Reset…", () => setDialogKind("reset"), NEEDS.manageQueue(queue)],
+          ["Delete…", () => setDialogKind("delete"), NEEDS.deleteQueue(queue)],
         ]} />
       `}
     </div>
@@ -293,15 +302,24 @@ function Toolbar({ queue, tab, onRequest }: Props) {
         <input type="number" name="offset" min="0" required
           placeholder="Job offset…" aria-label="Show the job at this offset" />
       </form>
-      ${hasJobs && (tab === "failed" || tab === "dead") && !isReadOnly() &&
-        html`
-          <button onClick=${() => onRequest({ action: "retry", target: tab })}>
-            Retry all</button>
-          <button onClick=${() =>
-            onRequest({ action: "discard", target: tab })}>
-            Discard all</button>
-        `}
+      ${hasJobs && (tab === "failed" || tab === "dead") &&
+        renderBulkActions(queue, tab, onRequest)}
     </div>
+  `;
+}
+
+function renderBulkActions(
+  queue: Queue,
+  tab: Tab,
+  onRequest: Props["onRequest"],
+) {
+  const needs = NEEDS.manageQueue(queue);
+  const retryNeeds = tab === "dead" ? NEEDS.retryDeadJob(queue) : needs;
+  const retry = () => onRequest({ action: "retry", target: tab });
+  const discard = () => onRequest({ action: "discard", target: tab });
+  return html`
+    <${ActionButton} needs=${retryNeeds} onClick=${retry}>Retry all</${ActionButton}>
+    <${ActionButton} needs=${needs} onClick=${discard}>Discard all</${ActionButton}>
   `;
 }
 

@@ -1,5 +1,7 @@
 /** A list of expandable records with keyboard navigation. */
 import { useMemo, useState } from "preact/hooks";
+import { ActionButton } from "./guard.ts";
+import type { Need } from "./needs.ts";
 import type { Row, ValueFormat } from "./rows.ts";
 import { html } from "./view.ts";
 import { formatBytes, formatTime } from "./format.ts";
@@ -10,8 +12,11 @@ interface Props {
   readonly format: ValueFormat;
   /** Called when the user expands or collapses a record. */
   readonly onToggle: () => void;
-  /** Called when the user asks to resend a record. Without it, there is no button. */
-  readonly onResend?: ((row: Row) => void) | undefined;
+  /** The action that resends a record. Without it, there is no button. */
+  readonly resend?: {
+    readonly needs: readonly Need[];
+    readonly onClick: (row: Row) => void;
+  };
 }
 
 /**
@@ -29,7 +34,7 @@ const FOCUS_TARGETS: Readonly<
 /**
  * Renders the list. The arrow keys move the focus, and Enter expands a record.
  */
-export function RecordList({ rows, format, onToggle, onResend }: Props) {
+export function RecordList({ rows, format, onToggle, resend }: Props) {
   const [expandedIds, setExpandedIds] = useState<ReadonlySet<string>>(
     new Set(),
   );
@@ -67,13 +72,13 @@ export function RecordList({ rows, format, onToggle, onResend }: Props) {
               isExpanded=${expandedIds.has(
                 row.id,
               )} isTabStop=${row.id === tabStopId}
-              onToggle=${toggle} onFocus=${setFocusedId} onResend=${onResend} />
+              onToggle=${toggle} onFocus=${setFocusedId} resend=${resend} />
           `,
       )}</ol>
   `;
 }
 
-interface RowProps extends Pick<Props, "onResend"> {
+interface RowProps extends Pick<Props, "resend"> {
   readonly row: Row;
   readonly format: ValueFormat;
   readonly isExpanded: boolean;
@@ -98,27 +103,31 @@ function RecordRow(props: RowProps) {
         `
       }${row.offset}</span>
       <time>${formatTime(row.appendTimeMs).slice(11)}</time>
-      <span class="key">${row.keyLabel}</span>
+      <span class="key">${row.formatKey(format)}</span>
       <span class="text">${
         row.isTombstone && html`<i class="quiet">tombstone </i>`
-      }${row.preview(format)}</span>
+      }${row.isUndecodable && html`<i class="warn">not decoded </i>`}${
+        row.preview(format)
+      }</span>
     </button>
     ${isExpanded && html`<${RecordDetails} ...${props} />`}
   </li>`,
-    [row, format, isExpanded, isTabStop],
+    [row, format, isExpanded, isTabStop, isExpanded && props.resend],
   );
 }
 
 /** Renders the metadata and the complete value of a record. */
 export function RecordDetails(
-  { row, format, onResend }: Pick<RowProps, "row" | "format" | "onResend">,
+  { row, format, resend }: Pick<RowProps, "row" | "format" | "resend">,
 ) {
   const value = row.fullText(format);
   const fields: [string, string][] = [
     ["Partition", `${row.partition ?? ""}`],
     ["Appended", formatTime(row.appendTimeMs)],
     ["Timestamp", row.timestampLabel],
-    ["Key", row.keyLabel],
+    ["Key", row.formatKey(format)],
+    ["Key schema", row.describeSchema("key")],
+    ["Schema", row.describeSchema("value")],
     ["Tombstone", row.isTombstone ? "deletes the key" : ""],
     ["Size", formatBytes(row.sizeBytes)],
     ...row.headerLabels,
@@ -135,7 +144,10 @@ export function RecordDetails(
       )}</dl>
       <pre tabindex="0">${highlightJson(value)}</pre>
       <p class="bar">
-    ${onResend && html`<button onClick=${() => onResend(row)}>Resend…</button>`}
+        ${resend && html`
+          <${ActionButton} needs=${resend.needs}
+            onClick=${() => resend.onClick(row)}>Resend…</${ActionButton}>
+        `}
           ${isSecureContext && html`
             <button onClick=${() => navigator.clipboard.writeText(value)}>
               Copy</button>

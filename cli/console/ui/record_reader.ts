@@ -33,6 +33,15 @@ export interface Query {
   readonly start: StartPosition;
   /** The filter, or undefined to show all records. */
   readonly filter: Filter | undefined;
+  /** Whether keys and values are decoded before the filter runs. */
+  readonly decodes: boolean;
+}
+
+/** What a read has found out about the schemas of the records that it has scanned. */
+interface SchemaSummary {
+  /** Whether a value seems to name a schema. */
+  readonly hasFramedValues: boolean;
+  readonly undecodableCount: number;
 }
 
 /** The results and the progress of a read. */
@@ -40,6 +49,7 @@ export interface ReadProgress {
   readonly rows: readonly Row[];
   /** The number of records read, including those that the filter excluded. */
   readonly scannedCount: number;
+  readonly schemas: SchemaSummary;
   /** A description of the exceptions that the filter has thrown, if any. */
   readonly filterFailure?: string | undefined;
   readonly state:
@@ -54,6 +64,7 @@ export interface ReadProgress {
 const INITIAL_PROGRESS: ReadProgress = {
   rows: [],
   scannedCount: 0,
+  schemas: { hasFramedValues: false, undecodableCount: 0 },
   state: { kind: "reading" },
 };
 
@@ -61,6 +72,8 @@ const INITIAL_PROGRESS: ReadProgress = {
 export function useRecords(source: RecordSource, query: Query): ReadProgress {
   const [progress, setProgress] = useState(INITIAL_PROGRESS);
   useEffect(() => {
+    // The rows of the previous query must not pass for the results of this one.
+    setProgress(INITIAL_PROGRESS);
     const controller = new AbortController();
     const { signal } = controller;
     const onProgress = (next: ReadProgress) =>
@@ -85,10 +98,10 @@ interface ReadContext {
 async function readNewest(
   { source, query, signal, onProgress }: ReadContext,
 ): Promise<void> {
-  const { filter } = query;
+  const { filter, decodes } = query;
   const run = new FilterRun(filter);
   let rows: readonly Row[] = [];
-  let scannedCount = 0;
+  let { scannedCount, schemas } = INITIAL_PROGRESS;
   let timer = 0;
   const publish = (kind: "live" | "reconnecting") => {
     clearTimeout(timer);
@@ -96,6 +109,7 @@ async function readNewest(
     onProgress({
       rows,
       scannedCount,
+      schemas,
       filterFailure: run.failure,
       state: { kind },
     });
@@ -111,11 +125,22 @@ async function readNewest(
   const batches = readRows(
     source,
     { start: "START_TAIL", offset: tailCount },
-    { signal, onReconnect: () => publish("reconnecting") },
+    {
+      signal,
+      decodes,
+      onReconnect: () => publish("reconnecting"),
+      // The log is not empty if its first batch waits for the registry.
+      onDecode: () => {
+        if (scannedCount > 0) return;
+        clearTimeout(timer);
+        timer = 0;
+      },
+    },
   );
   try {
     for await (const batchRows of batches) {
       scannedCount += batchRows.length;
+      schemas = addToSummary(schemas, batchRows);
       const matchingRows = batchRows.filter((row) => run.matches(row));
       rows = [...matchingRows.slice(-LIVE_ROWS_MAX).reverse(), ...rows]
         .slice(0, LIVE_ROWS_MAX);
@@ -130,10 +155,10 @@ async function readNewest(
 async function readForward(
   { source, query, signal, onProgress }: ReadContext,
 ): Promise<void> {
-  const { filter, start } = query;
+  const { filter, start, decodes } = query;
   const run = new FilterRun(filter);
   const rows: Row[] = [];
-  let scannedCount = 0;
+  let { scannedCount, schemas } = INITIAL_PROGRESS;
   let rowLimit = PAGE_ROWS;
   let lastPublishMs = 0;
   let isWithheld = false;
@@ -142,6 +167,7 @@ async function readForward(
     onProgress({
       rows: rows.slice(0, rowLimit),
       scannedCount,
+      schemas,
       filterFailure: run.failure,
       state,
     });
@@ -153,12 +179,14 @@ async function readForward(
     { ...toStartFields(start), atEnd: "AT_END_STOP" },
     {
       signal,
+      decodes,
       onReconnect: () => publish({ kind: "reconnecting" }),
       onOmit: (reason) => isWithheld ||= reason === "withheld",
     },
   );
   for await (const batchRows of batches) {
     scannedCount += batchRows.length;
+    schemas = addToSummary(schemas, batchRows);
     for (const row of batchRows) {
       if (run.matches(row)) rows.push(row);
     }
@@ -171,6 +199,18 @@ async function readForward(
     }
   }
   publish({ kind: isWithheld ? "withheld" : "end" });
+}
+
+function addToSummary(
+  summary: SchemaSummary,
+  rows: readonly Row[],
+): SchemaSummary {
+  return {
+    hasFramedValues: summary.hasFramedValues ||
+      rows.some((row) => row.isFramed("value")),
+    undecodableCount: summary.undecodableCount +
+      rows.filter((row) => row.isUndecodable).length,
+  };
 }
 
 /** Returns the request fields for the start of a forward read. */

@@ -13,6 +13,7 @@ import {
 } from "./api.ts";
 import type { TopicBatch } from "./messages.ts";
 import { Row, toRows } from "./rows.ts";
+import { decodeRows } from "./schema_api.ts";
 
 const BATCH_BYTES_MAX = 256 * 1024;
 /** The time for which a fetch waits for a record. It is below the proxy's timeout. */
@@ -26,6 +27,8 @@ export interface RecordSource {
   /** The name to display, if it differs from `name`, as it does for a partition. */
   readonly title?: string | undefined;
   readonly name: string;
+  /** The topic of a partition, if it differs from `name`. */
+  readonly topic?: string | undefined;
 }
 
 /** The fields of a request that say where a read starts, and whether it ends. */
@@ -42,15 +45,25 @@ export type Omission = "withheld" | "deleted";
 export interface RowOptions extends ReadOptions {
   /** Called with the number of offsets that the read omits. */
   readonly onOmit?: (reason: Omission, count: number) => void;
+  /** Whether keys and values are decoded with their schemas. */
+  readonly decodes: boolean;
+  /** Called before a batch is decoded, which may wait for the registry. */
+  readonly onDecode?: () => void;
 }
 
 /** Yields the records of a source in batches, oldest first. A batch may be empty. */
-export function readRows(
+export async function* readRows(
   { kind, name }: RecordSource,
   range: ReadRange,
   options: RowOptions,
 ): AsyncGenerator<Row[], void, undefined> {
-  return (kind === "log" ? readLog : readTopic)(name, range, options);
+  const read = kind === "log" ? readLog : readTopic;
+  for await (const rows of read(name, range, options)) {
+    if (options.decodes) {
+      options.onDecode?.();
+      yield await retryTransient(() => decodeRows(name, rows), options);
+    } else yield rows;
+  }
 }
 
 async function* readLog(
@@ -98,13 +111,25 @@ async function* readTopic(
   }
 }
 
-async function fetchBatch(
+function fetchBatch(
   request: object,
-  { signal, onReconnect }: ReadOptions,
+  options: ReadOptions,
 ): Promise<TopicBatch> {
+  const { signal } = options;
+  return retryTransient(
+    () => call("proglog.v1.TopicRecords/Fetch", request, { signal }),
+    options,
+  );
+}
+
+/** Repeats a request while the console or the cluster is unavailable. */
+async function retryTransient<Result>(
+  send: () => Promise<Result>,
+  { signal, onReconnect }: ReadOptions,
+): Promise<Result> {
   for (;;) {
     try {
-      return await call("proglog.v1.TopicRecords/Fetch", request, { signal });
+      return await send();
     } catch (error) {
       if (signal.aborted || !isTransient(error)) throw error;
       onReconnect();

@@ -3,15 +3,19 @@
  * results.
  */
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { HOUR_MS } from "../../../core/timing/time.ts";
 import { getNowMs } from "./clock.ts";
 import { ExportDialog } from "./export_dialog.ts";
+import { errorMessage, formatCount, pluralize } from "./format.ts";
+import { Readable } from "./guard.ts";
+import { splitFragment } from "./links.ts";
+import { NEEDS } from "./needs.ts";
 import {
-  type Query,
-  type ReadProgress,
-  type StartPosition,
-  useRecords,
-} from "./record_reader.ts";
+  formatRecordForm,
+  parseRecordForm,
+  type RecordForm,
+  toStartPosition,
+} from "./record_form.ts";
+import { type Query, type ReadProgress, useRecords } from "./record_reader.ts";
 import { RecordList } from "./record_list.ts";
 import type { RecordSource } from "./record_source.ts";
 import { ResendDialog } from "./resend_dialog.ts";
@@ -22,52 +26,48 @@ import {
   type Row,
   type ValueFormat,
 } from "./rows.ts";
-import { getInputValue, html, isReadOnly } from "./view.ts";
-import { formatCount, formatTimeForInput, pluralize } from "./format.ts";
+import { hasRegistry } from "./schema_api.ts";
+import { getInputValue, html, renderRegistryHint } from "./view.ts";
 
 /** The delay between the last edit of the form and running the query. */
 const DEBOUNCE_MS = 350;
 
-interface Form {
-  readonly from: StartPosition["kind"];
-  readonly offset: string;
-  readonly time: string;
-  /** The text to search for in keys, values and headers. */
-  readonly search: string;
-  /** The source of the JavaScript filter. */
-  readonly code: string;
-}
-
 /** Renders the search form and the matching records of a log or a topic. */
 export function Records(source: RecordSource) {
-  const [form, setForm] = useState<Form>(() => ({
-    from: "newest",
-    offset: "0",
-    time: formatTimeForInput(getNowMs() - HOUR_MS),
-    search: "",
-    code: "",
-  }));
+  const needs = NEEDS.read({ log: source.name, topic: source.topic });
+  return html`
+    <${Readable} needs=${needs} noun="the records">
+      <${RecordBrowser} ...${source} />
+      </${Readable}>
+  `;
+}
+
+function RecordBrowser(source: RecordSource) {
+  const { form, setForm, submitted, submit } = useRecordForm();
   const [format, setFormat] = useState<ValueFormat>("auto");
-  const [query, setQuery] = useState<Query>(() => toQuery(form).query);
-  const filterError = useMemo(() => toQuery(form).filterError, [form.code]);
+  const filterError = useMemo(() => findFilterError(form.code), [form.code]);
   // The input is empty while its date is incomplete or does not exist.
   const isTimeInvalid = form.from === "time" && form.time === "";
-  const submittedForm = useRef(form);
+  const isValid = filterError === "" && !isTimeInvalid;
   useEffect(() => {
-    const next = toQuery(form);
-    if (
-      form === submittedForm.current || next.filterError !== "" || isTimeInvalid
-    ) {
-      return;
-    }
-    const timer = setTimeout(() => {
-      submittedForm.current = form;
-      setQuery(next.query);
-    }, DEBOUNCE_MS);
+    if (form === submitted || !isValid) return;
+    const timer = setTimeout(() => submit(form), DEBOUNCE_MS);
     return () => clearTimeout(timer);
-  }, [form]);
-  const createChangeHandler = (field: keyof Form) => (event: Event) =>
+  }, [form, submitted]);
+  const filter = useMemo(() => toFilter(submitted), [submitted]);
+  // Bytes need no registry unless they are searched, so they stay readable in an outage.
+  const decodes = hasRegistry() && (format !== "hex" || filter !== undefined);
+  const query = useMemo(
+    (): Query => ({ start: toStartPosition(submitted), filter, decodes }),
+    [submitted, decodes],
+  );
+  const createChangeHandler = (field: keyof RecordForm) => (event: Event) =>
     setForm({ ...form, [field]: getInputValue(event) });
+  const decideOnLink = (code: string) => {
+    const next = { ...form, code, linkedCode: "" };
+    if (findFilterError(code) === "") submit(next);
+    else setForm(next);
+  };
   return html`
     <div class="bar tools" role="search" aria-label="Records">
       <label>From <select value=${form.from} onChange=${createChangeHandler(
@@ -98,6 +98,7 @@ export function Records(source: RecordSource) {
         placeholder="json.level === 'error'" spellcheck="false"
         title=${`Variables: ${FILTER_VARIABLES}`}
         aria-invalid=${filterError !== ""} value=${form.code}
+        disabled=${form.linkedCode !== ""}
         onInput=${createChangeHandler("code")} />
       <label>As <select value=${format} onChange=${(event: Event) =>
         setFormat(getInputValue(event) as ValueFormat)}>
@@ -112,7 +113,57 @@ export function Records(source: RecordSource) {
       filter: ${filterError}. Available variables: ${FILTER_VARIABLES}.</p>`}
     ${isTimeInvalid &&
       html`<p class="bad" role="alert">Enter a valid date and time.</p>`}
-    <${Results} source=${source} query=${query} format=${format} />
+    ${form.linkedCode !== "" && renderConsent(form.linkedCode, decideOnLink)}
+    ${submitted.linkedCode === "" && html`
+      <${Results} source=${source} query=${query} format=${format}
+        onSearchAll=${() => submit({ ...submitted, from: "beginning" })}
+        onRetry=${() => submit({ ...submitted })} />
+    `}
+  `;
+}
+
+/**
+ * Returns the form as the user edits it, and as it was last submitted. The URL fragment
+ * has the submitted form, and replaces both when it changes.
+ */
+function useRecordForm() {
+  const readUrl = () =>
+    parseRecordForm(splitFragment(location.hash).parameters, getNowMs());
+  const [form, setForm] = useState(readUrl);
+  const [submitted, setSubmitted] = useState(form);
+  const setBoth = (form: RecordForm) => {
+    setForm(form);
+    setSubmitted(form);
+  };
+  useEffect(() => {
+    const handleHashChange = () => setBoth(readUrl());
+    addEventListener("hashchange", handleHashChange);
+    return () => removeEventListener("hashchange", handleHashChange);
+  }, []);
+  const submit = (form: RecordForm) => {
+    setBoth(form);
+    const { page } = splitFragment(location.hash);
+    const parameters = formatRecordForm(form);
+    // This fires no "hashchange", so the user's own filter needs no consent.
+    history.replaceState(null, "", parameters ? `${page}?${parameters}` : page);
+  };
+  return { form, setForm, submitted, submit };
+}
+
+/** Renders the filter of a link in full. `onDecide` receives the code that may run. */
+function renderConsent(code: string, onDecide: (code: string) => void) {
+  return html`
+    <section class="notice consent" aria-label="Filter of the link">
+      <p role="alert"><strong>This link has a JavaScript filter, which has not
+        run.</strong> It would run with your rights, and could read, change or delete
+        everything that you can. Run it only if you understand all of it.</p>
+      <pre class="data">${code}</pre>
+      <p class="bar">
+        <button class="main" onClick=${() =>
+          onDecide("")}>Discard the filter</button>
+        <button onClick=${() => onDecide(code)}>Run the filter</button>
+      </p>
+    </section>
   `;
 }
 
@@ -120,19 +171,29 @@ interface ResultsProps {
   readonly source: RecordSource;
   readonly query: Query;
   readonly format: ValueFormat;
+  /** Repeats the search from the beginning. */
+  readonly onSearchAll: () => void;
+  /** Repeats a read that has failed. */
+  readonly onRetry: () => void;
 }
 
 /**
  * Renders the results. Opening a record pauses live updates, so that the list
  * does not move.
  */
-function Results({ source, query, format }: ResultsProps) {
+function Results(props: ResultsProps) {
+  const { source, query, format } = props;
   const progress = useRecords(source, query);
   const [pausedProgress, setPausedProgress] = useState<ReadProgress>();
   useEffect(() => setPausedProgress(undefined), [query]);
   const { rows, state } = pausedProgress ?? progress;
   const [isExporting, setExporting] = useState(false);
   const [rowToResend, setRowToResend] = useState<Row>();
+  const { name: log, topic } = source;
+  const resend = useMemo(
+    () => ({ needs: NEEDS.append({ log, topic }), onClick: setRowToResend }),
+    [log, topic],
+  );
   const latestProgress = useRef(progress);
   latestProgress.current = progress;
   const pause = () =>
@@ -154,16 +215,16 @@ function Results({ source, query, format }: ResultsProps) {
       <button disabled=${rows.length === 0} onClick=${() =>
         setExporting(true)}>Export…</button>
     </div>
-    ${progress.filterFailure !== undefined &&
-      html`<p class="bad" role="alert">${progress.filterFailure}</p>`}
-    ${rows.length === 0 && state.kind !== "reading"
-      ? html`<div class="card empty">${
-        renderEmptyState(progress, source)
-      }</div>`
-      : html`
+    ${renderNotices(progress, props)}
+    ${rows.length > 0 || state.kind === "reading"
+      ? html`
         <${RecordList} rows=${rows} format=${format} onToggle=${pause}
-          onResend=${isReadOnly() ? undefined : setRowToResend} />
-      `}
+          resend=${resend} />
+      `
+      : state.kind !== "failed" && state.kind !== "reconnecting" &&
+        html`<div class="card empty">${
+          renderEmptyState(progress, props)
+        }</div>`}
     ${state.kind === "full" &&
       html`<p class="after"><button onClick=${state.loadMore}>
       Show more</button></p>`}
@@ -175,6 +236,39 @@ function Results({ source, query, format }: ResultsProps) {
       html`<${ResendDialog} source=${source} row=${rowToResend} onClose=${() =>
         setRowToResend(undefined)} />`}
   `;
+}
+
+/** Renders the reasons why the results may lack records that the user looks for. */
+function renderNotices(
+  { state, schemas, filterFailure }: ReadProgress,
+  { source, query: { start, filter }, onSearchAll, onRetry }: ResultsProps,
+) {
+  const { hasFramedValues, undecodableCount } = schemas;
+  const whole = (source.topic ?? source.name) === source.name
+    ? "topic"
+    : "partition";
+  const undecodable = `The search saw only the bytes of ${
+    pluralize(undecodableCount, "record")
+  } that did not decode.`;
+  return [
+    state.kind === "failed" && html`
+      <div class="notice bad bar">
+        <p class="grow" role="alert">${state.message}</p>
+        <button onClick=${onRetry}>Try again</button>
+      </div>
+    `,
+    filterFailure !== undefined &&
+    html`<p class="bad" role="alert">${filterFailure}</p>`,
+    filter !== undefined && start.kind === "newest" && html`
+      <div class="notice info bar">
+        <p class="grow">This search covers only recent records.</p>
+        <button onClick=${onSearchAll}>Search the whole ${whole}</button>
+      </div>
+    `,
+    filter !== undefined && undecodableCount > 0 &&
+    html`<p class="notice">${undecodable}</p>`,
+    hasFramedValues && !hasRegistry() && renderRegistryHint(),
+  ];
 }
 
 function formatNewerCount(count: number): string {
@@ -204,30 +298,25 @@ function describeProgress(
     case "withheld":
       return `${counts}, oldest first, up to an open transaction`;
     case "failed":
-      return state.message;
+      return "The read has stopped";
   }
 }
 
 function renderEmptyState(
-  { scannedCount, filterFailure, state }: ReadProgress,
-  { name, title = name }: RecordSource,
+  { scannedCount, filterFailure }: ReadProgress,
+  { source: { name, topic = name }, query: { start } }: ResultsProps,
 ) {
-  if (state.kind === "failed") {
-    return html`<p class="bad">${state.message}</p>`;
-  }
   if (filterFailure !== undefined) {
     return html`<p>The filter failed, so matching records may be missing.</p>`;
   }
-  // Only a partition has a title that differs from its name.
-  const topic = title === name ? name : "NAME";
+  const advice = start.kind === "beginning"
+    ? ""
+    : " Any earlier ones were not searched.";
+  const searched = `Searched ${pluralize(scannedCount, "record")}.${advice}`;
   return scannedCount > 0
     ? html`
-      <p>No record matches.</p>
-      <p class="quiet">Searched ${pluralize(
-        scannedCount,
-        "record",
-      )}. Start
-        earlier, or use a broader filter.</p>
+      <p>No ${start.kind === "newest" && "recent "}record matches.</p>
+      <p class="quiet">${searched}</p>
     `
     : html`
       <p>There is nothing here yet.</p>
@@ -237,28 +326,18 @@ function renderEmptyState(
     `;
 }
 
-function toQuery(form: Form): { query: Query; filterError: string } {
-  const { search, code } = form;
-  const start = toStartPosition(form);
-  if (search === "" && code.trim() === "") {
-    return { query: { start, filter: undefined }, filterError: "" };
-  }
-  try {
-    const filter: Filter = createFilter({ search, code });
-    return { query: { start, filter }, filterError: "" };
-  } catch (error) {
-    const filterError = error instanceof Error ? error.message : String(error);
-    return { query: { start, filter: undefined }, filterError };
-  }
+/** Compiles the filter of a form, whose code must be valid. */
+function toFilter({ search, code }: RecordForm): Filter | undefined {
+  if (search === "" && code.trim() === "") return undefined;
+  return createFilter({ search, code });
 }
 
-function toStartPosition({ from, offset, time }: Form): StartPosition {
-  switch (from) {
-    case "offset":
-      return { kind: "offset", offset: Number(offset) || 0 };
-    case "time":
-      return { kind: "time", timeMs: new Date(time).getTime() || 0 };
-    default:
-      return { kind: from };
+/** Returns the syntax error of a filter's code, or an empty string. */
+function findFilterError(code: string): string {
+  try {
+    createFilter({ search: "", code });
+    return "";
+  } catch (error) {
+    return errorMessage(error);
   }
 }

@@ -6,7 +6,9 @@ import {
   TOMBSTONE_FLAG,
   ZERO_TIMESTAMP_FLAG,
 } from "../../../core/log/record/record.ts";
-import { recordToJson } from "../../text/record_to_json.ts";
+import type { DecodeResult, FieldRole } from "../../schemas/types.ts";
+import type { EncodedField } from "../../shared/schema_messages.ts";
+import { encodeBase64, recordToJson } from "../../text/record_to_json.ts";
 import { errorMessage, formatTime, pluralize } from "./format.ts";
 import type { Batch, WireRecord } from "./messages.ts";
 
@@ -19,6 +21,14 @@ export type ValueFormat = "auto" | "json" | "text" | "hex";
 /** A predicate that reports whether a record should be shown. It may throw. */
 export type Filter = (row: Row) => boolean;
 
+/** The results of decoding the key and the value of a record with their schemas. */
+export type Decoded = {
+  readonly [Role in FieldRole]?: DecodeResult | undefined;
+};
+
+const FORMAT_NAMES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON" };
+/** Matches the base64 of a zero byte and a 4-byte ID other than 0, with which an encoded field starts. */
+const FRAME_PATTERN = /^(?!A{6}[A-D])A[A-P][^=]{5}/;
 const EMPTY_LABEL = "(empty)";
 const PREVIEW_BYTES_MAX = 400;
 const ESCAPE_BYTE = 0x1b;
@@ -36,14 +46,19 @@ export class Row {
   readonly partition: number | undefined;
   readonly offset: number;
   readonly appendTimeMs: number;
+  readonly decoded: Decoded;
   readonly #record: WireRecord;
   #bytes: Uint8Array | undefined;
   #text: string | undefined;
 
   constructor(
     record: WireRecord,
-    position: Pick<Row, "offset" | "appendTimeMs"> & { partition?: number },
+    position: Pick<Row, "offset" | "appendTimeMs"> & {
+      partition?: number | undefined;
+    },
+    decoded: Decoded = {},
   ) {
+    this.decoded = decoded;
     this.partition = position.partition;
     this.offset = position.offset;
     this.appendTimeMs = position.appendTimeMs;
@@ -60,13 +75,78 @@ export class Row {
   }
 
   get key(): string {
-    return utf8Decoder.decode(decodeBase64(this.#record.key));
+    return this.#getJson("key") ??
+      utf8Decoder.decode(decodeBase64(this.#record.key));
   }
 
   /** The key for display, which distinguishes an empty key from none. */
   get keyLabel(): string {
     return formatLabel(this.#record.key) ||
       (this.#hasFlag(EMPTY_KEY_FLAG) ? EMPTY_LABEL : "");
+  }
+
+  /** Returns the key for display. Only the format "hex" shows the bytes of a decoded one. */
+  formatKey(format: ValueFormat): string {
+    return format === "hex"
+      ? this.keyLabel
+      : this.#getJson("key") ?? this.keyLabel;
+  }
+
+  /** Whether the key or the value is not text. */
+  get isBinary(): boolean {
+    return !isText(this.#value) || !isText(decodeBase64(this.#record.key));
+  }
+
+  /** Whether the whole value is valid UTF-8. */
+  get isUtf8(): boolean {
+    return encodeText(this.exactText) === this.#record.value;
+  }
+
+  /** The undecoded value as text, with any byte order mark. */
+  get exactText(): string {
+    return new TextDecoder("utf-8", { ignoreBOM: true }).decode(this.#value);
+  }
+
+  /** Whether the key or the value names a schema, but has failed to decode. */
+  get isUndecodable(): boolean {
+    const { key, value } = this.decoded;
+    return key?.kind === "undecodable" || value?.kind === "undecodable";
+  }
+
+  /** Reports whether a header names the schema of the key or the value. */
+  hasSchemaHeader(role: FieldRole): boolean {
+    return this.#findSchemaHeader(role) !== undefined;
+  }
+
+  /** Reports whether the key or the value seems to name a schema. */
+  isFramed(role: FieldRole): boolean {
+    if (role === "value" && this.isTombstone) return false;
+    return FRAME_PATTERN.test(this.#record[role]) || this.hasSchemaHeader(role);
+  }
+
+  /** Returns the key and the value, if they seem to name a schema. */
+  listFramedFields(): EncodedField[] {
+    return (["key", "value"] as const).filter((role) => this.isFramed(role))
+      .map((role) => {
+        const header = this.#findSchemaHeader(role);
+        const headers = header === undefined ? [] : [header];
+        return { role, bytes: this.#record[role], headers };
+      });
+  }
+
+  /** Returns a copy that shows and searches the decoded key and value. */
+  withDecoded(decoded: Decoded): Row {
+    return new Row(this.#record, this, decoded);
+  }
+
+  /** Names the schema of the key or the value, or says why it failed. Otherwise it is empty. */
+  describeSchema(role: FieldRole): string {
+    const result = this.decoded[role];
+    if (result?.kind === "undecodable") return `Not decoded: ${result.reason}`;
+    if (result?.kind !== "decoded") return "";
+    const { id, message } = result.schema;
+    const name = `${FORMAT_NAMES[result.format]} schema ${id}`;
+    return message === undefined ? name : `${name}, message ${message}`;
   }
 
   /** Whether the record deletes its key. */
@@ -106,14 +186,16 @@ export class Row {
   }
 
   get text(): string {
-    return this.#text ??= utf8Decoder.decode(this.#value);
+    return this.#text ??= this.#getJson("value") ??
+      utf8Decoder.decode(this.#value);
   }
 
   /** Returns a one-line preview of the value. */
   preview(format: ValueFormat): string {
     const chunk = this.#value.subarray(0, PREVIEW_BYTES_MAX);
     if (this.#usesHex(format)) return formatHexLine(chunk.subarray(0, 64));
-    const text = utf8Decoder.decode(chunk);
+    const text = this.#getJson("value")?.slice(0, PREVIEW_BYTES_MAX) ??
+      utf8Decoder.decode(chunk);
     return format === "text" ? text : stripColors(text);
   }
 
@@ -134,6 +216,8 @@ export class Row {
       ...fromTimeFields(this.#record),
       key: decodeBase64(key),
       value: this.#value,
+      decodedKey: this.decoded.key,
+      decodedValue: this.decoded.value,
       headers: headers.map((header) => ({
         ...header,
         value: decodeBase64(header.value),
@@ -152,7 +236,18 @@ export class Row {
   }
 
   #usesHex(format: ValueFormat): boolean {
-    return format === "hex" || format === "auto" && !isText(this.#value);
+    if (format !== "auto") return format === "hex";
+    return this.#getJson("value") === undefined && !isText(this.#value);
+  }
+
+  #getJson(role: FieldRole): string | undefined {
+    const result = this.decoded[role];
+    return result?.kind === "decoded" ? result.json : undefined;
+  }
+
+  #findSchemaHeader(role: FieldRole): EncodedField["headers"][0] | undefined {
+    const name = `__${role}_schema_id`;
+    return this.#record.headers.findLast((header) => header.name === name);
   }
 
   get #value(): Uint8Array {
@@ -323,6 +418,11 @@ function formatLabel(base64: string): string {
 
 function stripColors(text: string): string {
   return text.replace(COLOR_PATTERN, "");
+}
+
+/** Encodes text as the bytes of a JSON message. */
+export function encodeText(text: string): string {
+  return encodeBase64(new TextEncoder().encode(text));
 }
 
 /** Decodes the bytes of a JSON message. */

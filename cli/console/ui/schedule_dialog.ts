@@ -5,6 +5,7 @@ import { removeSchedule, runSchedule } from "./job_api.ts";
 import type { ActionResult } from "./job_dialog.ts";
 import type { Schedule } from "./messages.ts";
 import { Row } from "./rows.ts";
+import { decodeRows, hasRegistry } from "./schema_api.ts";
 import { html, renderProperties } from "./view.ts";
 
 /** The number of bytes of a schedule's data that a listing has. */
@@ -49,7 +50,19 @@ export function ScheduleDialog({ action, schedule, topic, onClose }: Props) {
   const result = useRef<ActionResult | undefined>(undefined);
   const [failure, setFailure] = useState("");
   const [isBusy, setBusy] = useState(false);
-  useEffect(() => dialog.current?.showModal(), []);
+  const record = schedule.schedule?.record;
+  const [row, setRow] = useState(() =>
+    record && new Row(record, { offset: 0, appendTimeMs: 0 })
+  );
+  useEffect(() => {
+    dialog.current?.showModal();
+    // A value that the listing has truncated cannot be decoded.
+    if (!row || row.sizeBytes >= PREVIEW_BYTES_MAX || !hasRegistry()) return;
+    decodeRows(topic, [row]).then(
+      ([decoded]) => setRow(decoded),
+      (error) => setFailure(errorMessage(error)),
+    );
+  }, []);
   const change = action === "inspect" ? undefined : CHANGES[action];
   const handleSubmit = async (event: Event) => {
     event.preventDefault();
@@ -70,7 +83,7 @@ export function ScheduleDialog({ action, schedule, topic, onClose }: Props) {
       <form onSubmit=${handleSubmit}>
         <h2 id="schedule-title">${title} ${schedule.id}</h2>
         ${change && html`<p>${change.effect}</p>`}
-        ${renderDetails(schedule, topic)}
+        ${renderDetails(schedule, topic, row)}
         ${failure !== "" && html`<p class="bad" role="alert">${failure}</p>`}
         <p class="actions">
           <button type="button" onClick=${() => dialog.current?.close()}>
@@ -95,10 +108,9 @@ export function formatRun(timeMs: string): string {
   return formatTime(Number(timeMs)).slice(0, -".000".length);
 }
 
-function renderDetails(info: Schedule, topic: string) {
-  const { schedule, author, lastMs, nextMs, error } = info;
-  const row = schedule?.record &&
-    new Row(schedule.record, { offset: 0, appendTimeMs: 0 });
+function renderDetails(info: Schedule, topic: string, row: Row | undefined) {
+  const { author, lastMs, nextMs, error } = info;
+  const schema = row?.describeSchema("value");
   const properties = renderProperties([
     ["Topic", topic],
     ["Rule", formatRule(info)],
@@ -106,7 +118,8 @@ function renderDetails(info: Schedule, topic: string) {
     ["Last run", formatRun(lastMs) || "never"],
     ["Next run", formatRun(nextMs) || "none"],
     ["Last error", error ? html`<span class="bad">${error}</span>` : "none"],
-    ...(row?.hasKey ? [["Key", row.keyLabel] as const] : []),
+    ...(row?.hasKey ? [["Key", row.formatKey("auto")] as const] : []),
+    ...(schema ? [["Schema", schema] as const] : []),
   ]);
   return [properties, row && renderData(row)];
 }

@@ -4,6 +4,7 @@ import { listSchedules } from "./job_api.ts";
 import type { ActionResult } from "./job_dialog.ts";
 import { Menu } from "./menu.ts";
 import type { Queue, Schedule } from "./messages.ts";
+import { NEEDS } from "./needs.ts";
 import { usePolling } from "./polling.ts";
 import { formatJobLink } from "./queue_list.ts";
 import {
@@ -20,7 +21,7 @@ const POLL_INTERVAL_MS = 5_000;
 interface Props {
   readonly topic: string;
   /** The queue in which the last job of a schedule can be opened. */
-  readonly queue?: Queue;
+  readonly queue?: Queue | undefined;
 }
 
 /** Renders each schedule with its last and next run, or nothing if there is none. */
@@ -39,7 +40,7 @@ export function ScheduleTable({ topic, queue }: Props) {
   const table = data.length > 0 && renderTable({
     label: "Schedules",
     noun: "schedule",
-    columns: createColumns(queue, setRequest),
+    columns: createColumns({ topic, queue }, setRequest),
     items: data,
     getKey: ({ id }) => id,
     initialRows: 5,
@@ -55,9 +56,10 @@ export function ScheduleTable({ topic, queue }: Props) {
 }
 
 function createColumns(
-  queue: Queue | undefined,
+  { topic, queue }: Props,
   onRequest: (request: ScheduleRequest) => void,
 ): Column<Schedule>[] {
+  const needs = NEEDS.append({ log: topic });
   const open = (action: ScheduleRequest["action"], schedule: Schedule) => () =>
     onRequest({ action, schedule });
   const renderName = (schedule: Schedule) =>
@@ -68,8 +70,8 @@ function createColumns(
   const renderActions = (schedule: Schedule) =>
     html`
       <${Menu} label="Actions for schedule ${schedule.id}" items=${[
-        ["Run now…", open("run", schedule)],
-        ["Remove…", open("remove", schedule)],
+        ["Run now…", open("run", schedule), needs],
+        ["Remove…", open("remove", schedule), needs],
       ]} />
     `;
   return [

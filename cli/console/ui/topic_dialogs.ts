@@ -6,7 +6,9 @@ import { useState } from "preact/hooks";
 import { findIgnoredConfigs } from "../../../core/cluster/logs/ignored_configs.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import { pluralize } from "./format.ts";
+import { renderDenial, useVerdict } from "./guard.ts";
 import type { Topic } from "./messages.ts";
+import { NEEDS } from "./needs.ts";
 import {
   formatRetentionText,
   parseRetention,
@@ -28,7 +30,11 @@ export function CreateTopicDialog({ name: initialName, onClose }: CreateProps) {
   const [form, setForm] = useState(() => toConfigForm({}));
   const configs = parseConfigForm(form);
   const partitionCount = parseCount(count);
-  const isComplete = name !== "" && partitionCount !== undefined &&
+  const verdict = useVerdict(
+    name === "" ? [] : NEEDS.createTopic({ log: name }),
+  );
+  const isComplete = name !== "" && verdict.kind === "allowed" &&
+    partitionCount !== undefined &&
     configs !== undefined;
   const renderResult = ({ name, partitionCount }: Topic) =>
     html`<p>Creates ${name} with ${
@@ -43,6 +49,8 @@ export function CreateTopicDialog({ name: initialName, onClose }: CreateProps) {
       <label class="field">Name
         <input autofocus spellcheck="false" value=${name}
           onInput=${(event: Event) => setName(getInputValue(event))} /></label>
+      ${verdict.kind === "denied" &&
+        renderDenial("You cannot create this topic.", verdict.note)}
       ${renderCountField(count, setCount)}
       <${ConfigFields} form=${form} onChange=${setForm} />
       </${ChangeDialog}>

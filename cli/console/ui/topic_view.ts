@@ -9,6 +9,7 @@ import {
   pluralize,
 } from "./format.ts";
 import { GroupTable } from "./groups_view.ts";
+import { ActionButton, Readable } from "./guard.ts";
 import {
   formatLastRecord,
   isRestoredOrCopied,
@@ -17,6 +18,7 @@ import {
 import { formatPartitionLink, renderTopicTabs } from "./links.ts";
 import { Menu } from "./menu.ts";
 import type { LogInfo, Partition, Topic } from "./messages.ts";
+import { NEEDS } from "./needs.ts";
 import { usePolling } from "./polling.ts";
 import { ProduceDialog } from "./produce_dialog.ts";
 import { Records } from "./records.ts";
@@ -32,7 +34,6 @@ import {
 import { renderWithheldNotice } from "./transaction_table.ts";
 import {
   html,
-  isReadOnly,
   renderPollStatus,
   renderProperties,
   renderTitle,
@@ -40,13 +41,12 @@ import {
 
 const POLL_INTERVAL_MS = 3_000;
 const DIALOGS = {
-  produce: ProduceDialog,
   configure: ConfigureTopicDialog,
   grow: GrowTopicDialog,
   delete: DeleteTopicDialog,
 };
 
-type DialogKind = keyof typeof DIALOGS;
+type DialogKind = "produce" | keyof typeof DIALOGS;
 
 /** A topic, and the log of its partition 0, which has the settings that are in effect. */
 interface TopicState {
@@ -64,7 +64,18 @@ interface Props {
 }
 
 /** Renders the page of a topic. */
-export function TopicView({ name, tab = "records", defaults }: Props) {
+export function TopicView(props: Props) {
+  return html`
+    <${Readable} needs=${NEEDS.viewTopic({
+      log: props.name,
+    })} noun="this topic">
+      <${TopicPage} ...${props} />
+      </${Readable}>
+  `;
+}
+
+function TopicPage({ name, tab = "records", defaults }: Props) {
+  const place = { log: name };
   const [dialogKind, setDialogKind] = useState<DialogKind>();
   const includePartitions = tab === "partitions";
   const { data: state, failure } = usePolling(
@@ -73,6 +84,7 @@ export function TopicView({ name, tab = "records", defaults }: Props) {
     [includePartitions, dialogKind],
   );
   const open = (kind: DialogKind) => () => setDialogKind(kind);
+  const close = () => setDialogKind(undefined);
   const subtitle = state ? describeTopic(state, defaults) : " ";
   return html`
     <div class="head">
@@ -80,12 +92,13 @@ export function TopicView({ name, tab = "records", defaults }: Props) {
         ${renderTitle("Topics", name)}
         <p class="quiet subtitle">${subtitle}</p>
       </div>
-      ${state && !isReadOnly() && html`
-        <button class="main" onClick=${open("produce")}>New record</button>
+      ${state && html`
+        <${ActionButton} class="main" needs=${NEEDS.append(place)}
+          onClick=${open("produce")}>New record</${ActionButton}>
         <${Menu} label="Actions for ${name}" items=${[
-          ["Change settings…", open("configure")],
-          ["Add partitions…", open("grow")],
-          ["Delete…", open("delete")],
+          ["Change settings…", open("configure"), NEEDS.configure(place)],
+          ["Add partitions…", open("grow"), NEEDS.addPartitions(place)],
+          ["Delete…", open("delete"), NEEDS.deleteRecords(place)],
         ]} />
       `}
     </div>
@@ -94,11 +107,12 @@ export function TopicView({ name, tab = "records", defaults }: Props) {
     ${renderWithheldNotice(Number(state?.topic.withheldCount ?? 0))}
     ${state && renderTopicTabs(state.topic, tab)}
     ${state && renderTab(state, { tab, defaults, open })}
-    ${state && dialogKind && html`
-      <${DIALOGS[dialogKind]} topic=${state.topic} kind="topic" name=${name}
-        isCompacted=${isCompacted(state)}
-        onClose=${() => setDialogKind(undefined)} />
+    ${state && dialogKind === "produce" && html`
+      <${ProduceDialog} kind="topic" name=${name}
+        isCompacted=${isCompacted(state)} onClose=${close} />
     `}
+    ${state && dialogKind && dialogKind !== "produce" &&
+      html`<${DIALOGS[dialogKind]} topic=${state.topic} onClose=${close} />`}
   `;
 }
 
@@ -166,7 +180,11 @@ function renderTab(state: TopicState, options: TabOptions) {
     case "settings":
       return [
         renderSettings(state, options),
-        html`<${ScheduleTable} topic=${name} />`,
+        html`
+          <${Readable} needs=${NEEDS.read({ log: name })} noun="the schedules">
+            <${ScheduleTable} topic=${name} />
+            </${Readable}>
+        `,
       ];
     default:
       // The key restarts the read if the topic is deleted and created again.
@@ -201,7 +219,7 @@ function createPartitionColumns(
 }
 
 function renderSettings(state: TopicState, { defaults, open }: TabOptions) {
-  const { partitionCount, configs } = state.topic;
+  const { name: log, partitionCount, configs } = state.topic;
   const settings: [string, string][] = [
     ["Partitions", formatCount(partitionCount)],
     ["Keeps", formatTopicRetention(state, defaults)],
@@ -211,12 +229,12 @@ function renderSettings(state: TopicState, { defaults, open }: TabOptions) {
     <section class="card settings" aria-label="Settings">
       ${renderProperties(settings)}
       <p class="quiet">All other settings have their default values.</p>
-      ${!isReadOnly() && html`
-        <p class="bar">
-          <button onClick=${open("configure")}>Change settings…</button>
-          <button onClick=${open("grow")}>Add partitions…</button>
-        </p>
-      `}
+      <p class="bar">
+        <${ActionButton} needs=${NEEDS.configure({ log })}
+          onClick=${open("configure")}>Change settings…</${ActionButton}>
+        <${ActionButton} needs=${NEEDS.addPartitions({ log })}
+          onClick=${open("grow")}>Add partitions…</${ActionButton}>
+      </p>
     </section>
   `;
 }

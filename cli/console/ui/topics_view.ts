@@ -5,11 +5,13 @@ import {
   renderFilterNotice,
   useMissingPermissions,
 } from "./filtered_listing.ts";
+import { ActionButton } from "./guard.ts";
 import type { LogOrder } from "./log_rates.ts";
 import { LogTable, useLogs } from "./log_table.ts";
+import type { Need } from "./needs.ts";
 import { renderRestoreNotices } from "./restore_notice.ts";
 import type { RetentionDefaults } from "./summary.ts";
-import { getInputValue, html, isReadOnly, renderPollStatus } from "./view.ts";
+import { getInputValue, html, renderPollStatus } from "./view.ts";
 import { formatCount } from "./format.ts";
 import { CreateTopicDialog } from "./topic_dialogs.ts";
 
@@ -38,14 +40,16 @@ export function TopicsView({ defaults }: Props) {
   const missing = useMissingPermissions(["log"]);
   const search = input.trim();
   const { data: snapshot, failure } = useLogs({ search, limit, order });
+  // The permission depends on the name, so the dialog checks it.
+  const createNeeds: Need[] = [];
   return html`
     <div class="head">
       <h2>Topics</h2>
       <input type="search" placeholder="Name…" value=${input}
         aria-label="Search names" data-find
         onInput=${(event: Event) => setInput(getInputValue(event))} />
-      ${!isReadOnly() &&
-        html`<button onClick=${() => setCreating(true)}>New topic</button>`}
+      <${ActionButton} needs=${createNeeds}
+        onClick=${() => setCreating(true)}>New topic</${ActionButton}>
     </div>
     ${renderPollStatus({ data: snapshot, failure })}
     ${renderFilterNotice(missing)}

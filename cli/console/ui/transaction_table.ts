@@ -6,7 +6,9 @@ import { formatNames } from "../../text/names.ts";
 import { call } from "./api.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import { formatDuration, pluralize } from "./format.ts";
+import { ActionButton } from "./guard.ts";
 import type { Transaction } from "./messages.ts";
+import { NEEDS } from "./needs.ts";
 import { usePartitions } from "./partitions.ts";
 import { usePolling } from "./polling.ts";
 import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
@@ -49,7 +51,10 @@ export function OpenTransactions() {
   const items = state.data ?? [];
   const renderButton = (item: Transaction) => {
     const select = () => setSelected(item);
-    return html`<button aria-label="Abort ${item.id}" onClick=${select}>Abort…</button>`;
+    return html`
+      <${ActionButton} needs=${NEEDS.abortTransaction(item.id)}
+        aria-label="Abort ${item.id}" onClick=${select}>Abort…</${ActionButton}>
+    `;
   };
   const actions: Column<Transaction> = [
     renderHiddenHeading("Actions"),

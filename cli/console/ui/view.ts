@@ -112,10 +112,18 @@ export function renderProperties(
 export function renderClusterDenial(failure: string): ComponentChild {
   return html`
     <div class="notice info">
-      <p>Nodes, charts and history need the permission “describe” on the cluster.</p>
-      <p class="quiet">${failure}</p>
+      <p>Nodes, charts and history need <code>describe:cluster</code>.</p>
+      ${failure !== "" &&
+        html`<p class="quiet">${renderInlineCode(failure)}</p>`}
     </div>
   `;
+}
+
+/** Renders the notice for values that name a schema, in a console without a registry. */
+export function renderRegistryHint(): ComponentChild {
+  const text =
+    "Some values seem to be encoded with a schema. To decode them, start the console with `--schema-registry URL`.";
+  return html`<p class="notice info">${renderInlineCode(text)}</p>`;
 }
 
 /** Renders a notice if the page shows a status of the nodes that it has failed to refresh. */

@@ -79,6 +79,22 @@ export async function addDeadJob(
   await worker.close();
 }
 
+/** Creates a topic whose queue "workers" has one failed job, which is due in an hour. */
+export async function addFailedJob(
+  client: ProglogClient,
+  log: string,
+  value: Uint8Array | string,
+): Promise<void> {
+  await client.topics.create(log);
+  await client.produce([value], { log });
+  for await (
+    const job of client.work({ log, queue: "workers", retryMs: 3_600_000 })
+  ) {
+    await job.retry({ reason: "550 mailbox unavailable" });
+    break;
+  }
+}
+
 /**
  * Creates the share group "packers" of "orders", and rejects the first record of each
  * partition. The cluster must listen for Kafka clients.

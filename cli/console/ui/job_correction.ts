@@ -1,0 +1,98 @@
+/**
+ * Runs a failed job again with corrected data.
+ *
+ * The cluster accepts new data only for a dead job, so a job that still has attempts is
+ * first discarded, which makes it dead. The job is open or dead after each step, so it is
+ * never lost. Each step names the state that it expects, so a repeated one is skipped.
+ */
+import { call } from "./api.ts";
+import { errorMessage } from "./format.ts";
+import {
+  DISCARD_METHOD,
+  type QueueName,
+  RETRY_METHOD,
+  toJobSelection,
+} from "./job_api.ts";
+import { decodeJob, getWholeJob } from "./job_rows.ts";
+import type { Job, JobChanges } from "./messages.ts";
+import { encodeText } from "./rows.ts";
+import { encodeJson, hasRegistry } from "./schema_api.ts";
+
+const DEAD = "JOB_STATE_DEAD";
+
+/** The value of a job, prepared for editing. */
+export interface Draft {
+  readonly text: string;
+  /** The description of its schema, or an empty string if it is plain text. */
+  readonly schemaLabel: string;
+  /** Returns the bytes of an edited text in base64. Throws if it does not fit the schema. */
+  encode(text: string): Promise<string>;
+}
+
+/** Fetches the whole value of a job. Throws if it is neither encoded with a schema nor text. */
+export async function loadDraft(queue: QueueName, job: Job): Promise<Draft> {
+  const row = await decodeJob(queue, await getWholeJob(queue, job));
+  const fail = (reason: string) =>
+    new Error(`Cannot edit the value: ${reason}`);
+  if (row === undefined) throw fail("it is no longer stored");
+  const result = row.decoded.value;
+  if (result?.kind === "undecodable") throw fail(result.reason);
+  if (result?.kind === "decoded") {
+    const { schema } = result;
+    // A retry keeps the headers, and a numeric ID would then be stored twice.
+    if (typeof schema.id === "number" && row.hasSchemaHeader("value")) {
+      throw fail("a header has the numeric ID of its schema");
+    }
+    const topic = job.log || queue.log;
+    return {
+      text: row.fullText("auto"),
+      schemaLabel: row.describeSchema("value"),
+      encode: (json) => encodeJson({ topic, role: "value", json, schema }),
+    };
+  }
+  if (!hasRegistry() && row.isFramed("value")) {
+    throw fail("it has a schema. Start the console with --schema-registry");
+  }
+  if (!row.isUtf8) throw fail("it is not UTF-8 text");
+  const encode = (text: string) => Promise.resolve(encodeText(text));
+  return { text: row.exactText, schemaLabel: "", encode };
+}
+
+/**
+ * Retries a dead or failed job with `value`, which is in base64. Throws if the job is not
+ * retried; the error says if the job has become dead.
+ */
+export async function correctJob(
+  { log, name: queue }: QueueName,
+  { job, value }: { readonly job: Job; readonly value: string },
+): Promise<void> {
+  const selection = { log, queue, ...toJobSelection(job) };
+  const retry = { ...selection, state: DEAD, value };
+  // An older agent would ignore the value, and run the job with its former one.
+  const dryRun = { ...retry, dryRun: true };
+  if (!(await call<JobChanges>(RETRY_METHOD, dryRun)).acceptsValue) {
+    throw new Error("Cannot correct the value: the node is older than 0.9.0");
+  }
+  if (job.state === DEAD) return await retryDeadJob(retry);
+  const discard = { ...selection, reason: "stopped for a correction" };
+  let mayBeDead = true;
+  try {
+    // If an earlier attempt has discarded the job, this step is skipped.
+    const { changed } = await call<JobChanges>(DISCARD_METHOD, discard);
+    mayBeDead = changed.length > 0;
+    await retryDeadJob(retry);
+  } catch (cause) {
+    if (!mayBeDead) throw cause;
+    throw new Error(
+      `${errorMessage(cause)}. ` +
+        "The job may now be dead, with its former data. Retry again to finish the correction.",
+      { cause },
+    );
+  }
+}
+
+async function retryDeadJob(request: object): Promise<void> {
+  const { changed, skipped } = await call<JobChanges>(RETRY_METHOD, request);
+  if (changed.length > 0) return;
+  throw new Error(`Cannot correct the job: ${skipped[0]?.reason}`);
+}

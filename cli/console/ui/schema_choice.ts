@@ -1,0 +1,68 @@
+/** The form field that chooses the schema with which a new key or value is encoded. */
+import type { ComponentChild } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import { capitalize } from "../../../core/text/vocabulary.ts";
+import type {
+  SubjectRequest,
+  SubjectResponse,
+} from "../../shared/schema_messages.ts";
+import { errorMessage } from "./format.ts";
+import { encodeText } from "./rows.ts";
+import { describeSubject, encodeJson, hasRegistry } from "./schema_api.ts";
+import { getInputValue, html } from "./view.ts";
+
+const NONE = "none";
+
+/** The choice of a schema for a key or value. */
+export interface SchemaChoice {
+  /** The form fields. There are none if the topic has no such schema. */
+  readonly fields: ComponentChild;
+  /** Whether `encode` can be called: the registry has responded, or the user chose none. */
+  readonly isMade: boolean;
+  /** Returns the bytes of the input in base64. Throws if it does not fit the schema. */
+  encode(text: string): Promise<string>;
+}
+
+/** Looks up the subject of a topic's keys or values, and chooses its latest version. */
+export function useSchemaChoice(request: SubjectRequest): SchemaChoice {
+  const [subject, setSubject] = useState<SubjectResponse>();
+  const [failure, setFailure] = useState("");
+  // It stays empty during an outage, so that no text reaches a topic of encoded records
+  // unless the user chooses that.
+  const [version, setVersion] = useState(hasRegistry() ? "" : NONE);
+  const [message, setMessage] = useState("");
+  useEffect(() => {
+    if (!hasRegistry()) return;
+    describeSubject(request).then((subject) => {
+      setSubject(subject);
+      setVersion(`${subject.versions.at(-1) ?? NONE}`);
+    }, (error) => setFailure(errorMessage(error)));
+  }, []);
+  const encode = async (text: string) => {
+    if (version === NONE) return encodeText(text);
+    const schema = { version: Number(version), message: message || undefined };
+    return await encodeJson({ ...request, json: text, schema });
+  };
+  const label = capitalize(request.role);
+  const options =
+    subject?.versions.toReversed().map((version) =>
+      html`<option value=${version}>${subject.subject}, version ${version}</option>`
+    ) ?? [html`<option value="" disabled>unknown</option>`];
+  const isShown = failure !== "" || Boolean(subject?.versions.length);
+  const handleVersion = (event: Event) => setVersion(getInputValue(event));
+  const handleMessage = (event: Event) => setMessage(getInputValue(event));
+  const fields = isShown && html`
+    <label class="field">${label} schema
+      <select value=${version} onChange=${handleVersion}>
+        ${options}
+        <option value=${NONE}>none: append the text as it is</option>
+      </select></label>
+    ${failure !== "" && html`<p class="bad" role="alert">${failure}</p>`}
+    ${subject?.format === "PROTOBUF" && version !== NONE && html`
+      <label class="field">Protobuf message of the ${request.role}
+        <input placeholder="the first of the schema" spellcheck="false"
+          value=${message} onInput=${handleMessage} /></label>
+    `}
+  `;
+  return { fields, isMade: version !== "", encode };
+}

@@ -1,0 +1,97 @@
+/** Tests the console's schema routes, and the page's use of them. */
+import assert from "node:assert/strict";
+import { createSchemaRoutes } from "../../../cli/console/schema_routes.ts";
+import { createFilter, Row } from "../../../cli/console/ui/rows.ts";
+import type { Schemas } from "../../../cli/schemas/types.ts";
+import { ProglogError } from "../../../core/errors.ts";
+
+const FIELD = { role: "value", bytes: "AAAAAAEC", headers: [] };
+
+/** Returns a function that posts to the routes as a visitor with the given permissions. */
+function serve(schemas: Partial<Schemas>, ...permissions: string[]) {
+  const explain = ({ action, resource }) =>
+    Promise.resolve({
+      isAllowed: permissions.includes(`${action}:${resource.name}`),
+    });
+  const routes = createSchemaRoutes(schemas as Schemas);
+  return (name: string, body: unknown) =>
+    routes.get(`/schemas/${name}`)!(body, { access: { explain } } as never);
+}
+
+function toDecoded(json: string) {
+  return { kind: "decoded", json, format: "AVRO", schema: { id: 1 } } as const;
+}
+
+Deno.test("the schema routes do not reach the registry without the permission on the topic", async () => {
+  const post = serve({}, "consume:orders", "produce:pay");
+  const denials = [
+    ["decode", "pay", /you lack consume:pay/],
+    ["encode", "orders", /you lack produce:orders/],
+    ["subject", "orders", /you lack produce:orders/],
+  ] as const;
+  for (const [name, topic, message] of denials) {
+    const request = { topic, fields: [FIELD], role: "value", json: "1" };
+    const error = { code: "permission_denied", message };
+    await assert.rejects(post(name, request), error);
+  }
+});
+
+Deno.test("/schemas/encode uses only the subject of its topic", async () => {
+  const findEncoder = () => Promise.resolve(undefined);
+  const schema = { subject: "pay-value", version: 2 };
+  const request = { topic: "orders", role: "key", json: "1", schema };
+  await assert.rejects(
+    serve({ findEncoder }, "produce:orders")("encode", request),
+    /the registry has no version 2 of orders-key/,
+  );
+});
+
+Deno.test("/schemas/decode refuses malformed requests", async () => {
+  const post = serve({}, "consume:orders");
+  const lists = [
+    undefined,
+    [null],
+    [{ ...FIELD, role: "other" }],
+    [{ ...FIELD, bytes: "not base64" }],
+    Array(2_001).fill(FIELD),
+  ];
+  const bodies = lists.map((fields) => ({ topic: "orders", fields }));
+  for (const body of [null, {}, ...bodies]) {
+    await assert.rejects(post("decode", body), { code: "invalid_argument" });
+  }
+});
+
+Deno.test("/schemas/decode bounds its response", async () => {
+  const decode = () => toDecoded("1".repeat(5_000_000));
+  const request = { topic: "orders", fields: Array(10).fill(FIELD) };
+  const response = await serve({ decode }, "consume:orders")("decode", request);
+  assert.equal(response.results.length, 2);
+});
+
+Deno.test("/schemas/decode does not report the registry's refusal as the visitor's", async () => {
+  const message = "The registry rejects the login";
+  const decode = () =>
+    Promise.reject(new ProglogError("unauthenticated", message));
+  const request = { topic: "orders", fields: [FIELD] };
+  assert.deepEqual(
+    await serve({ decode }, "consume:orders")("decode", request),
+    { registryFailure: message },
+  );
+});
+
+Deno.test("a decoded Row is searched and exported as exact JSON, and keeps its bytes", () => {
+  const record = { key: "", value: FIELD.bytes, timestampMs: "0", headers: [] };
+  const stored = new Row(record as never, { offset: 3, appendTimeMs: 0 });
+  assert.deepEqual(stored.listFramedFields(), [FIELD]);
+  const json = '{"id":9007199254740993,"name":"Ada"}';
+  const row = stored.withDecoded({ value: toDecoded(json) });
+  assert.ok(createFilter({ search: "ada", code: "json.name" })(row));
+  assert.match(row.fullText("auto"), /"id": 9007199254740993,/);
+  assert.equal(row.preview("hex"), "00 00 00 00 01 02");
+  assert.equal(row.toWireRecord().value, FIELD.bytes);
+  assert.deepEqual(JSON.parse(row.toJsonLine()), {
+    offset: 3,
+    value: json,
+    value_schema_id: 1,
+  });
+});

@@ -6,6 +6,12 @@ export const SCHEMA_BYTES_MAX = 2 * 1024 * 1024;
 export const REFERENCES_MAX = 200;
 /** Maximum nesting depth of the text of a schema. */
 export const SCHEMA_DEPTH_MAX = 200;
+/** Maximum number of fields and types of an Avro schema and its references. */
+export const AVRO_DEFINITIONS_MAX = 50_000;
+/** Maximum number of Avro records, enums and fixed types. avsc generates code for each. */
+export const AVRO_NAMED_TYPES_MAX = 5_000;
+/** Maximum length of the name or namespace of an Avro type. */
+export const AVRO_NAME_LENGTH_MAX = 500;
 /** Maximum size of a response of the registry. Escapes enlarge the schema in it. */
 export const RESPONSE_BYTES_MAX = 2 * SCHEMA_BYTES_MAX;
 

@@ -62,7 +62,7 @@ const CONNECTING_PACKAGES: Readonly<Record<string, string>> = {
 
 /** The packages that open no connection, as the product uses them. */
 const OFFLINE_PACKAGES =
-  /^(npm:)?(@bufbuild\/protobuf|@commander-js\/extra-typings|@opentelemetry\/(api|core|resources|sdk-trace)|aws4fetch|casbin|cli-progress|commander|crc-32|croner|htm|node-forge|pino|preact|protobufjs|re2js|string-width|uplot|yaml)([/@]|$)/;
+  /^(npm:)?(@bufbuild\/protobuf|@cfworker\/json-schema|@commander-js\/extra-typings|@opentelemetry\/(api|core|resources|sdk-trace)|avsc|aws4fetch|casbin|cli-progress|commander|crc-32|croner|htm|node-forge|pino|preact|protobufjs|re2js|string-width|uplot|yaml)([/@]|$)/;
 
 /** Returns the places in the product that could open an unverified connection. */
 export function checkTls(files: readonly SourceFile[]): Violation[] {

@@ -6,7 +6,12 @@ import avsc from "avsc";
 import { decodeUtf8, encodeShortText } from "../../../core/bytes/bytes.ts";
 import { getErrorMessage, ProglogError } from "../../../core/errors.ts";
 import { JsonNumber, type JsonValue, parseSchemaJson } from "../exact_json.ts";
-import { DECIMAL_DIGITS_MAX } from "../limits.ts";
+import {
+  AVRO_DEFINITIONS_MAX,
+  AVRO_NAME_LENGTH_MAX,
+  AVRO_NAMED_TYPES_MAX,
+  DECIMAL_DIGITS_MAX,
+} from "../limits.ts";
 import type { SchemaSource } from "../types.ts";
 import type { AvroType, BinaryType, Field, TimeType } from "./types.ts";
 
@@ -22,7 +27,8 @@ interface Definition {
   readonly fields?: { readonly name?: unknown; readonly default?: JsonValue }[];
 }
 
-const COMPLEX_TYPES = ["record", "error", "enum", "array", "map", "fixed"];
+const NAMED_TYPES = ["record", "error", "enum", "fixed"];
+const COMPLEX_TYPES = [...NAMED_TYPES, "array", "map"];
 const PRIMITIVE_TYPE = /^(null|boolean|int|long|float|double|bytes|string)$/;
 const REASON_LENGTH_MAX = 200;
 
@@ -55,6 +61,8 @@ class SchemaParser {
   /** The definitions that avsc is parsing, which the hook must not intercept again. */
   readonly #prepared = new Set<unknown>();
   readonly #converted = new Map<avsc.Type, AvroType>();
+  #definitionCount = 0;
+  #namedTypeCount = 0;
 
   parse(text: string): AvroType {
     const schema = toPlain(parseSchemaJson(text)) as avsc.Schema;
@@ -95,11 +103,31 @@ class SchemaParser {
     const isDefinition = typeof type !== "string" ||
       COMPLEX_TYPES.includes(type) || PRIMITIVE_TYPE.test(type);
     if (!isDefinition) return avsc.Type.forSchema(type, options);
+    this.#checkLimits(definition);
     const prepared = prepareDefinition(definition);
     this.#prepared.add(prepared);
     const parsed = avsc.Type.forSchema(prepared as avsc.Schema, options);
     this.#definitions.set(parsed, definition);
     return parsed;
+  }
+
+  #checkLimits({ type, name, namespace, fields }: Definition): void {
+    this.#definitionCount += 1 + (Array.isArray(fields) ? fields.length : 0);
+    if (NAMED_TYPES.includes(String(type))) this.#namedTypeCount += 1;
+    let excess: string | undefined;
+    if (this.#definitionCount > AVRO_DEFINITIONS_MAX) {
+      excess = `${AVRO_DEFINITIONS_MAX} fields and types`;
+    } else if (this.#namedTypeCount > AVRO_NAMED_TYPES_MAX) {
+      excess = `${AVRO_NAMED_TYPES_MAX} named types`;
+    } else if (
+      [name, namespace].some((part) =>
+        String(part).length > AVRO_NAME_LENGTH_MAX
+      )
+    ) {
+      excess = `${AVRO_NAME_LENGTH_MAX} characters in a name`;
+    }
+    if (excess === undefined) return;
+    throw new ProglogError("invalid_argument", `it has more than ${excess}`);
   }
 
   #convert(type: avsc.Type): AvroType {

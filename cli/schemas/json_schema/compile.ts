@@ -5,6 +5,7 @@
 import {
   MaxEvaluationsError,
   type OutputUnit,
+  type Schema,
   Validator,
 } from "@cfworker/json-schema";
 import { EMPTY_BYTES, encodeShortText } from "../../../core/bytes/bytes.ts";
@@ -23,11 +24,10 @@ import { VALUE_ITEMS_MAX } from "../limits.ts";
 import type { CompiledSchema, SchemaSource } from "../types.ts";
 import { readDocuments } from "./documents.ts";
 import { Patterns } from "./patterns.ts";
+import { ValidationTimeout } from "./timeout.ts";
 
 /** Maximum number of subschemas that are applied to one value. */
 const EVALUATIONS_MAX = 2 * VALUE_ITEMS_MAX;
-/** Maximum time to validate a value with `uniqueItems`, which compares pairs of objects. */
-const UNIQUE_ITEMS_TIMEOUT_MS = 1_000;
 const ERRORS_MAX = 200;
 const REASON_LENGTH_MAX = 200;
 /** The keywords whose errors in a subschema do not tell what the value should be. */
@@ -38,17 +38,17 @@ const utf8Decoder = new TextDecoder("utf-8", { fatal: true });
 /** Compiles a schema. Throws `invalid_argument` if it is invalid or exceeds a limit. */
 export function compileJsonSchema(source: SchemaSource): CompiledSchema {
   const patterns = new Patterns();
-  const validator = createValidator(source, patterns);
-  const hasUniqueItems = [source, ...source.references]
-    .some(({ text }) => text.includes("uniqueItems"));
-  const parse = hasUniqueItems ? parseWithTimeout : JSON.parse;
+  const timeout = new ValidationTimeout();
+  const validator = createValidator(source, patterns, timeout);
   const check = (input: string, direction: "decode" | "encode"): string => {
     const value = parseExactJson(input);
     const json = printExactJson(value);
+    const instance = timeout.toPlain(value);
     patterns.startValue();
+    timeout.restart();
     let errors: OutputUnit[];
     try {
-      errors = validator.validate(parse(json)).errors;
+      errors = validator.validate(instance).errors;
     } catch (error) {
       // A rule that cannot be checked must not hide the records that others wrote.
       const isUnchecked = isProglogError(error, "unavailable");
@@ -67,10 +67,14 @@ export function compileJsonSchema(source: SchemaSource): CompiledSchema {
   };
 }
 
-function createValidator(source: SchemaSource, patterns: Patterns): Validator {
+function createValidator(
+  source: SchemaSource,
+  patterns: Patterns,
+  timeout: ValidationTimeout,
+): Validator {
   try {
     const [root, ...references] = readDocuments(source);
-    const validator = new Validator(root.schema, {
+    const validator = new Validator(timeout.toPlain(root.schema) as Schema, {
       // Confluent's registry assumes this draft.
       defaultDraft: "7",
       formatAssertions: false,
@@ -80,35 +84,14 @@ function createValidator(source: SchemaSource, patterns: Patterns): Validator {
       retrievalURI: root.uri,
     });
     for (const { schema, uri } of references) {
-      validator.addSchema(schema, { retrievalURI: uri });
+      validator.addSchema(timeout.toPlain(schema) as Schema, {
+        retrievalURI: uri,
+      });
     }
     return validator;
   } catch (error) {
     throw validatorError(error);
   }
-}
-
-/**
- * Parses JSON whose arrays throw `unavailable` when they are read after a timeout. It
- * interrupts `uniqueItems`, whose quadratic work the validator does not count.
- */
-function parseWithTimeout(json: string): unknown {
-  let deadlineMs = Infinity;
-  const handler: ProxyHandler<unknown[]> = {
-    get(array, key) {
-      if (performance.now() < deadlineMs) return Reflect.get(array, key);
-      throw new ProglogError(
-        "unavailable",
-        `uniqueItems cannot be checked within ${UNIQUE_ITEMS_TIMEOUT_MS} ms`,
-      );
-    },
-  };
-  const root = JSON.parse(
-    json,
-    (_, value) => Array.isArray(value) ? new Proxy(value, handler) : value,
-  );
-  deadlineMs = performance.now() + UNIQUE_ITEMS_TIMEOUT_MS;
-  return root;
 }
 
 function decodeText(payload: Uint8Array): string {

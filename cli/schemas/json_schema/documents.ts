@@ -1,5 +1,5 @@
 /** Prepares a JSON Schema and its references for the validator, and gives each a URI. */
-import { fieldError, parseSchemaJson, printExactJson } from "../exact_json.ts";
+import { fieldError, type JsonValue, parseSchemaJson } from "../exact_json.ts";
 import type { SchemaSource } from "../types.ts";
 
 /** The URI of a schema without `$id`. The domain is reserved, and never contacted. */
@@ -17,7 +17,7 @@ const DEFAULT_DRAFT_URI = "http://json-schema.org/draft-07/schema";
 /** A parsed schema, and the URI by which others refer to it. */
 export interface SchemaDocument {
   readonly uri: string;
-  readonly schema: boolean | Record<string, unknown>;
+  readonly schema: JsonValue;
 }
 
 /** Returns the root and its distinct references. Throws if one is not a schema. */
@@ -26,28 +26,22 @@ export function readDocuments(
 ): [root: SchemaDocument, ...references: SchemaDocument[]] {
   const root = identify(source.text, { name: "", base: ROOT_URI });
   const uris = new Map<string, string>();
-  const texts = new Map<string, string>();
+  const documents = new Map<string, SchemaDocument>();
   for (const { name, text } of source.references) {
-    const { uri, json } = identify(text, { name, base: root.uri });
-    uris.set(name, uri);
+    const document = identify(text, { name, base: root.uri });
+    uris.set(name, document.uri);
     // In a cycle of references, the root is among them.
-    if (uri !== root.uri) texts.set(uri, json);
+    if (document.uri !== root.uri) documents.set(document.uri, document);
   }
-  const parse = (uri: string, json: string): SchemaDocument => ({
-    uri,
-    schema: JSON.parse(json, (key, value) => rewrite(key, value, uris)),
-  });
-  return [
-    parse(root.uri, root.json),
-    ...texts.entries().map(([uri, json]) => parse(uri, json)),
-  ];
+  for (const { schema } of [root, ...documents.values()]) rewrite(schema, uris);
+  return [root, ...documents.values()];
 }
 
-/** Checks the text of a schema, and returns it with its `$id`, or else its name, as a URI. */
+/** Parses a schema, whose URI is its `$id`, or else its name. */
 function identify(
   text: string,
   { name, base }: { readonly name: string; readonly base: string },
-): { readonly uri: string; readonly json: string } {
+): SchemaDocument {
   const value = parseSchemaJson(text);
   if (typeof value !== "boolean" && !(value instanceof Map)) {
     throw fieldError([], "a JSON Schema must be an object or a boolean");
@@ -56,26 +50,29 @@ function identify(
   const location = URL.parse(name, base) ?? new URL(name, ROOT_URI);
   const uri = (typeof id === "string" && URL.parse(id, location)) || location;
   uri.hash = "";
-  return { uri: uri.href, json: printExactJson(value) };
+  return { uri: uri.href, schema: value };
 }
 
 /**
  * Normalizes `$schema`, and makes a `$ref` absolute if it is the name of a reference,
  * because the registry matches such a name literally, whatever the base URI is.
  */
-function rewrite(
-  key: string,
-  value: unknown,
-  uris: ReadonlyMap<string, string>,
-): unknown {
-  if (typeof value !== "string") return value;
-  if (key === "$schema") {
-    const drafts = Object.entries(DRAFT_URIS);
-    return drafts.find(([part]) => value.includes(part))?.[1] ??
-      DEFAULT_DRAFT_URI;
+function rewrite(value: JsonValue, uris: ReadonlyMap<string, string>): void {
+  if (!(value instanceof Map) && !Array.isArray(value)) return;
+  for (const item of value.values()) rewrite(item, uris);
+  if (Array.isArray(value)) return;
+  const draft = value.get("$schema");
+  if (typeof draft === "string") {
+    const [, uri = DEFAULT_DRAFT_URI] = Object.entries(DRAFT_URIS)
+      .find(([part]) => draft.includes(part)) ?? [];
+    value.set("$schema", uri);
   }
-  if (key !== "$ref") return value;
-  const [name = ""] = value.split("#");
-  const uri = uris.get(name);
-  return uri === undefined ? value : uri + value.slice(name.length);
+  const reference = value.get("$ref");
+  if (typeof reference === "string") {
+    const [name = ""] = reference.split("#");
+    const uri = uris.get(name);
+    if (uri !== undefined) {
+      value.set("$ref", uri + reference.slice(name.length));
+    }
+  }
 }

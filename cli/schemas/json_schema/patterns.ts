@@ -1,14 +1,18 @@
 /** Matches the patterns of a JSON Schema in linear time, with RE2. */
 import { ProglogError } from "../../../core/errors.ts";
-import { RE2JS, RE2JSException } from "../../../net/re2.ts";
+import {
+  estimateCompileCost,
+  RE2JS,
+  RE2JSException,
+} from "../../../net/re2.ts";
 import { describeJson } from "../exact_json.ts";
 
-/** Maximum length of a pattern, which bounds the time to compile it. */
-const PATTERN_LENGTH_MAX = 2_000;
-/** Maximum total number of instructions of the compiled patterns of a schema. */
-const INSTRUCTIONS_MAX = 100_000;
+/** Maximum total result of `estimateCompileCost` for the patterns of a schema. */
+const COMPILE_COST_MAX = 200_000;
+/** Maximum length of a pattern. */
+const PATTERN_LENGTH_MAX = 4_096;
 /** Maximum work for one value, as instructions times characters. */
-const STEPS_MAX = 200_000_000;
+const STEPS_MAX = 50_000_000;
 
 /** The characters of `\s` in ECMAScript. In RE2, it has only those of ASCII. */
 const SPACES = String.raw`\t-\r\p{Zs}\x{2028}\x{2029}\x{feff}`;
@@ -17,7 +21,7 @@ const SPACES = String.raw`\t-\r\p{Zs}\x{2028}\x{2029}\x{feff}`;
 export class Patterns {
   /** The compiled patterns, or undefined for those that cannot be checked. */
   readonly #compiled = new Map<string, RE2JS | undefined>();
-  #instructionCount = 0;
+  #compileCost = 0;
   #stepCount = 0;
 
   /** Resets the limit of work, before the validation of a value. */
@@ -27,7 +31,7 @@ export class Patterns {
 
   /**
    * Reports whether a pattern matches a part of `text`. Throws `unavailable` if RE2 cannot
-   * check the pattern, and `invalid_argument` if the value needs too much work.
+   * check the pattern, or if the value needs too much work.
    */
   test(pattern: string, text: string): boolean {
     const compiled = this.#compiled
@@ -42,18 +46,19 @@ export class Patterns {
     this.#stepCount += compiled.programSize() * (text.length + 1);
     if (this.#stepCount <= STEPS_MAX) return compiled.test(text);
     throw new ProglogError(
-      "invalid_argument",
+      "unavailable",
       `the value is too long for the pattern ${describeJson(pattern)}`,
     );
   }
 
   #compile(pattern: string): RE2JS | undefined {
     if (pattern.length > PATTERN_LENGTH_MAX) return undefined;
-    if (this.#instructionCount > INSTRUCTIONS_MAX) return undefined;
     try {
-      const compiled = RE2JS.compile(translate(pattern));
-      this.#instructionCount += compiled.programSize();
-      return this.#instructionCount > INSTRUCTIONS_MAX ? undefined : compiled;
+      const source = translate(pattern);
+      const cost = this.#compileCost + estimateCompileCost(source);
+      if (cost > COMPILE_COST_MAX) return undefined;
+      this.#compileCost = cost;
+      return RE2JS.compile(source);
     } catch (error) {
       if (error instanceof RE2JSException) return undefined;
       throw error;

@@ -350,6 +350,14 @@ Deno.test("compileAvro() refuses deep and huge schemas and values quickly", () =
   const startMs = threadCpuMs();
   const deep = '{"type":"array","items":'.repeat(50_000);
   assert.throws(() => compile(deep), /nested more than 200 levels/);
+  const many = Array.from({ length: 5_001 }, (_, size) => fixed(size));
+  assert.throws(() => compile(many), /more than 5000 named types/);
+  const fields = Array.from({ length: 50_000 }, (_, at) => [`f${at}`, "int"]);
+  assert.throws(
+    () => compile(record("R", Object.fromEntries(fields))),
+    /more than 50000 fields/,
+  );
+  assert.throws(() => compile(record("R".repeat(501), {})), /in a name/);
   const nulls = compile(array("null"));
   assert.throws(
     () => nulls.decode("feffffffffffffff7f 00"),

@@ -234,7 +234,7 @@ Deno.test("compileJsonSchema() bounds the work for a value", () => {
     Array.from({ length: 100_000 }, (_, id) => ({ id })),
   );
   const unique = compile({ uniqueItems: true });
-  assert.throws(() => unique.encode(items), /uniqueItems cannot be checked/);
+  assert.throws(() => unique.encode(items), /cannot be checked within/);
   assert.throws(
     () => unique.encode('[{"a":[1]},{"a":[1]}]'),
     /duplicate items/,

@@ -4,7 +4,7 @@
  * cost of compiling and of matching them is limited.
  */
 import type { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
-import { RE2JS, RE2JSException } from "../../../re2.ts";
+import { estimateCompileCost, RE2JS, RE2JSException } from "../../../re2.ts";
 
 /** Maximum length of a pattern. */
 const PATTERN_CHARS_MAX = 4_096;
@@ -12,10 +12,6 @@ const PATTERN_CHARS_MAX = 4_096;
 const PROGRAM_SIZE_MAX = 5_000;
 /** Maximum result of `estimateCompileCost`. */
 const COMPILE_COST_MAX = 20_000;
-/** The cost of a Unicode class such as `\pL`, in instructions. */
-const UNICODE_CLASS_COST = 100;
-/** The cost of case-folding a range that ends outside ASCII, in instructions. */
-const FOLDED_RANGE_COST = 3_000;
 
 /** A compiled pattern. */
 export class TopicPattern {
@@ -71,24 +67,4 @@ export function compileTopicPattern(source: string): TopicPatternResult {
     if (!(error instanceof RE2JSException)) throw error;
     return { ok: false, reason: error.message };
   }
-}
-
-/**
- * Returns an upper estimate of the work of compilation, in instructions. The
- * compiler cannot be interrupted, and takes a second for some short patterns.
- */
-function estimateCompileCost(source: string): number {
-  let size = source.length;
-  let copies = 1;
-  const repetitions = source.matchAll(/(\)|\\E)?\{(?:\d+,)?(\d+),?\}/g);
-  for (const [, groupEnd, count] of repetitions) {
-    if (groupEnd === undefined) size += Number(count);
-    else copies *= Math.max(1, Number(count));
-  }
-  const classes = source.match(/\\p/gi)?.length ?? 0;
-  const foldedRanges = /\(\?[msU]*i/.test(source)
-    ? source.match(/-(?:\\x\{|\P{ASCII})/gu)?.length ?? 0
-    : 0;
-  return size * copies + classes * UNICODE_CLASS_COST +
-    foldedRanges * FOLDED_RANGE_COST;
 }

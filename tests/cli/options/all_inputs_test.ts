@@ -61,7 +61,7 @@ const SAMPLES = [
 ];
 /** The placeholders of values that may be any text, or that the action validates. */
 const TEXT_PLACEHOLDER =
-  /<(text|command|path|dir|file|url|addr|id|key|name.*|log|topic|source|target|node|subject|user|pattern|option|expression)>/;
+  /<(text|command|path|dir|file|url|addr|id|key|name.*|log|topic|source|target|node|subject|user|pattern|option|expression|schema)>/;
 /** The options for which the empty string is an ordinary value. */
 const MAY_BE_EMPTY = ["--key", "--reason", "--kafka-rack"];
 /** The commands that always delete, recognized independently of their options. */

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { TestCluster } from "../../support/cluster.ts";
 import { proglog } from "../../support/proglog.ts";
+import { withSecureCluster } from "../../support/secure_cluster.ts";
 
 Deno.test("consume reads several topics", async (t) => {
   await using cluster = await TestCluster.start();
@@ -110,3 +111,28 @@ Deno.test("consume reads several topics", async (t) => {
     assert.match(err, /skipping topic orders-us/);
   });
 });
+
+Deno.test("consume says that permissions filter a prefix, and names nothing hidden", () =>
+  withSecureCluster(async ({ expect, run }) => {
+    for (const topic of ["shop-a", "shop-b", "shop-secret"]) {
+      await expect(`topics create ${topic}`, /created/);
+      await expect(`produce -t ${topic} ${topic}`, /0/);
+    }
+    const token = await expect(
+      "users create a --grant consume:shop-a --grant produce:shop-b",
+      /add/,
+    );
+    const user = { env: { PROGLOG_AUTH_TOKEN: token.trim() } };
+    const { code, out, err } = await run("consume -t shop-*", user);
+    assert.deepEqual([code, out], [0, "shop-a\n"]);
+    assert.match(err, /may be incomplete.*consume:shop-\*/);
+    assert.match(err, /skipping topic shop-b/);
+    assert.doesNotMatch(err, /secret/);
+    const failing = { ...user, code: 1 };
+    await expect(
+      "consume -t shop-s*",
+      /No topic that you are permitted to see/,
+      failing,
+    );
+    await expect("consume -t shop-a,shop-b", /not permitted/, failing);
+  }));

@@ -2,6 +2,7 @@
 // from the specifications of Avro, Protobuf and Confluent's wire format.
 
 import assert from "node:assert/strict";
+import { KeyFilter } from "../../../../cli/commands/records/key_filter.ts";
 import { FakeRegistry, frame } from "../../../support/fake_registry.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { proglog } from "../../support/proglog.ts";
@@ -460,6 +461,30 @@ Deno.test("produce encodes JSON with a registered schema", async (t) => {
       { key: key("anna"), value: order(1, "cup") },
     ]);
   });
+});
+
+Deno.test("KeyFilter.matches() compares decoded keys as JSON", () => {
+  const cases: [string, string, boolean][] = [
+    ['{ "b": [1], "a": "x" }', '{"a":"x","b":[1]}', true],
+    ['{"a":"y"}', '{"a":"x"}', false],
+    ["9007199254740993", "9007199254740993", true],
+    ["9007199254740993", "9007199254740992", false],
+    ["42", '"42"', true],
+    ['"42"', "42", false],
+  ];
+  for (const [typed, json, expected] of cases) {
+    const key = {
+      kind: "decoded",
+      json,
+      format: "AVRO",
+      schema: { id: 1 },
+    } as const;
+    assert.equal(
+      new KeyFilter(typed).matches(new Uint8Array(), key),
+      expected,
+      `${typed} and ${json}`,
+    );
+  }
 });
 
 Deno.test("get finds a key under any version of its schema", async () => {

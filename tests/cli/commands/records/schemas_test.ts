@@ -219,6 +219,16 @@ Deno.test("consume decodes keys and values with a registry", async (t) => {
         assert.ok(err.includes(registry.url), err);
         assert.doesNotMatch(err, /proglog (status|doctor)/);
       }
+      const worker = await fixture.failure(
+        "work -t orders --timeout 1s --exec true",
+      );
+      assert.ok(worker.includes(registry.url), worker);
+      const job = await cluster.client.queues.job({
+        log: "orders",
+        queue: "workers",
+        offset: 0,
+      });
+      assert.partialDeepStrictEqual(job, { state: "ready", attempts: 0 });
       registry.failure = undefined;
       for (
         const reader of ["--cursor b", "--group g", "--cursor c", "--cursor d"]

@@ -27,7 +27,7 @@ export function consoleCommand(): AnyCommand {
   return declareConsoleCommand().action(async (values, cmd) => {
     const server = await startConsole({
       visitors: selectVisitors(values),
-      connection: readClientOptions(cmd),
+      connection: readClientOptions(cmd, values.login ? "none" : "own"),
       host: values.listen,
       port: values.port,
       isReadOnly: values.readOnly,

@@ -320,9 +320,13 @@ export function isClientCommand(command: AnyCommand): command is ClientCommand {
 
 /**
  * Returns the client options of a parsed command. Exits with a usage error if
- * --insecure is combined with a remote address.
+ * --insecure is combined with a remote address. A command whose `identity` is "none"
+ * needs no client certificate.
  */
-export function readClientOptions(command: ClientCommand): ClientOptions {
+export function readClientOptions(
+  command: ClientCommand,
+  identity: "own" | "none" = "own",
+): ClientOptions {
   const values = command.opts();
   if (values.insecure) requireLoopback(command, values.addr);
   const isFlag = (key: keyof ClientValues): boolean =>
@@ -332,7 +336,7 @@ export function readClientOptions(command: ClientCommand): ClientOptions {
   }
   return {
     addrs: values.addr.map(formatEndpoint),
-    tls: values.insecure ? undefined : readCertificateFiles(command),
+    tls: values.insecure ? undefined : readCertificateFiles(command, identity),
     ...(!values.insecure && values.bearer && { bearer: values.bearer }),
     timeoutMs: values.timeout,
     clusterId: values.clusterId,
@@ -353,9 +357,14 @@ export function readReconnectTimeoutMs(command: ClientCommand): number {
   return isDefault ? Infinity : command.opts().timeout;
 }
 
-function readCertificateFiles(command: ClientCommand): ClientOptions["tls"] {
+function readCertificateFiles(
+  command: ClientCommand,
+  identity: "own" | "none",
+): ClientOptions["tls"] {
   const { as: name, tlsCertFile, tlsKeyFile, tlsCaFile } = command.opts();
-  if (command.opts().bearer !== undefined) return { caFile: tlsCaFile };
+  if (identity === "none" || command.opts().bearer !== undefined) {
+    return { caFile: tlsCaFile };
+  }
   return selectCertificate({
     files: { certFile: tlsCertFile, keyFile: tlsKeyFile, caFile: tlsCaFile },
     isDefault: optionSource(command, "tlsCertFile") === "default",

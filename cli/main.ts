@@ -35,6 +35,7 @@ import { SETTING_NAMES } from "./options/setting_names.ts";
 import { HELP_CONFIGURATION } from "./options/help_format.ts";
 import { resolveAlias } from "./options/former_commands.ts";
 import { TOPICS } from "./commands/help/topics.ts";
+import { CONSOLE_CHILD_ARGUMENT } from "./shared/console_child.ts";
 import { addOwnFlags } from "./shared/target_flags.ts";
 import { useLocalAgent } from "./shared/local_agent.ts";
 import {
@@ -238,7 +239,8 @@ function expandShorthand(args: readonly string[]): readonly string[] {
  * command's help.
  */
 function formatUsageError(failed: AnyCommand, text: string): string {
-  const original = hideUrlCredentials(text).trim().replace(/^error: /, "").replace(/\s+/g, " ")
+  const original = hideUrlCredentials(text).trim().replace(/^error: /, "")
+    .replace(/\s+/g, " ")
     .replace(/\.$/, "")
     .replace(
       /^command-argument value ('.*?') is invalid for argument '(.*?)'/,
@@ -262,7 +264,9 @@ if (import.meta.main) {
   const mayUseTls = isCommandName(args[0]) && !args.includes("--insecure");
   // The seeding overlaps with loading the command's code.
   const seeding = mayUseTls ? seedTlsRandom() : undefined;
-  const exitCode = await run(args);
+  const exitCode = args[0] === CONSOLE_CHILD_ARGUMENT
+    ? await (await import("./console/child_main.ts")).runConsoleChild()
+    : await run(args);
   await seeding;
   exitProcess(exitCode);
 }

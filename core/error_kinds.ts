@@ -34,6 +34,7 @@ export type ErrorKind =
   | "command_overdue"
   | "config"
   | "connection_blocked"
+  | "console_address"
   | "copy"
   | "copy_cluster"
   | "copy_diverged"

@@ -13,7 +13,7 @@ export const SETTING_NAMES: ReadonlySet<string> = new Set(
   job-timeout lease requeue dry-run yes before watch dir events base-port
   log-level kafka-defaults data-dir node-name bind-addr rpc-port rpc-addr
   advertise-addr advertise-rpc-addr http-addr kafka-addr advertise-kafka-addr
-  kafka-partitions kafka-config kafka-offload
+  kafka-partitions kafka-config kafka-offload console-addr
   transaction-timeout-max transactional-id-expiry
   group-expiry kafka-session-lifetime kafka-rack join start-join-addrs
   join-timeout bootstrap bootstrap-expect feature-level-pin left-grace

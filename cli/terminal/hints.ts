@@ -265,6 +265,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   join_route: "Check the names in --join and the network, or set --bind-addr",
   kafka_source: "",
   "kafka_source unavailable": "Check the brokers, and their address in --from",
+  console_address:
+    "Choose another address with --console-addr or PROGLOG_CONSOLE_ADDR",
   foreign_address:
     "Use an address of this machine; behind NAT, listen on 0.0.0.0, and name the outer address in --advertise-addr, --advertise-kafka-addr or KAFKA_ADVERTISED_LISTENERS",
   second_agent:

@@ -58,7 +58,7 @@ ENV CONFIG_DIR=/etc/proglog \
 RUN proglog --version && chmod -R go=rX /var/cache/proglog
 USER 65532
 VOLUME /var/lib/proglog
-EXPOSE 8400 8401/tcp 8401/udp 8402 9092
+EXPOSE 8400 8401/tcp 8401/udp 8402 8500 9092
 # Checks only that the agent runs, because a restart cannot restore a lost quorum.
 HEALTHCHECK --start-period=5m CMD ["proglog", "status", "--check", "--live"]
 ENTRYPOINT ["proglog-entrypoint"]

@@ -116,13 +116,15 @@ export interface ChildProcess {
 }
 
 /**
- * Starts a process without stdin. It inherits stdout, and each line of its
- * stderr is passed to `onLine`.
+ * Starts a process. It inherits stdout, and each line of its stderr is passed to
+ * `onLine`. It has no stdin unless `input` is given. Its stdin then stays open after
+ * that text, and ends only when this process does.
  */
 export function startProcess(
   command: readonly string[],
-  { env, onLine }: {
+  { env, input, onLine }: {
     readonly env: Readonly<Record<string, string>>;
+    readonly input?: string;
     readonly onLine: (line: string) => void;
   },
 ): ChildProcess {
@@ -130,12 +132,15 @@ export function startProcess(
   const child = new Deno.Command(program, {
     args,
     env,
-    stdin: "null",
+    stdin: input === undefined ? "null" : "piped",
     stderr: "piped",
   }).spawn();
+  const inputDone = input === undefined ? undefined : holdInput(child, input);
   const stderrDone = readLines(child.stderr, onLine);
   return {
-    exited: Promise.all([child.status, stderrDone]).then(() => undefined),
+    exited: Promise.all([child.status, inputDone, stderrDone]).then(() =>
+      undefined
+    ),
     kill(signal = "SIGTERM") {
       try {
         child.kill(signal);
@@ -144,6 +149,18 @@ export function startProcess(
       }
     },
   };
+}
+
+/** Writes to a child's stdin, and closes it when the child has exited. */
+async function holdInput(
+  child: Deno.ChildProcess,
+  input: string,
+): Promise<void> {
+  const writer = child.stdin.getWriter();
+  // The pipe fails only if the child has exited, which `status` reports.
+  const written = writer.write(new TextEncoder().encode(input));
+  await Promise.allSettled([written, child.status]);
+  await Promise.allSettled([writer.close()]);
 }
 
 async function readLines(

@@ -5,6 +5,7 @@
 import { type AnyCommand, Option } from "../../options/commander.ts";
 import { commandLineOnly, defineCommand } from "../../options/options.ts";
 import { addAgentOptions } from "./agent_options.ts";
+import { addConsoleOptions } from "./container/console_options.ts";
 
 /** Creates the `proglog agent` command. */
 export function agentCommand(): AnyCommand {
@@ -22,7 +23,9 @@ export function agentCommand(): AnyCommand {
     "--kafka-env",
     "if KAFKA_LISTENERS or KAFKA_ADVERTISED_LISTENERS is set, or there are no certificates, replace a Kafka container: apply the KAFKA_* variables, and let anonymous clients use topics, groups and transactions",
   ).helpGroup("Kafka:");
-  return addAgentOptions(command).addOption(commandLineOnly(kafkaEnv))
+  const withKafkaEnv = addAgentOptions(command)
+    .addOption(commandLineOnly(kafkaEnv));
+  return addConsoleOptions(withKafkaEnv)
     .action(async (_, cmd) => {
       const { runAgent } = await import("./agent_run.ts");
       await runAgent(cmd);

@@ -32,6 +32,10 @@ import {
   readAgentOptions,
 } from "./agent_options.ts";
 import { resolveAgentAddresses, withStartHint } from "./agent_start.ts";
+import {
+  type ConsoleValues,
+  readConsoleRequest,
+} from "./container/console_options.ts";
 import { joinByInvitation, readNodeSettings } from "./agent_join.ts";
 import { defaultConfigFile } from "../../../net/settings/sources.ts";
 import { zeroRetentionWarnings } from "../../options/limit_options.ts";
@@ -54,9 +58,10 @@ const BRIEF_MESSAGES =
  * Starts an agent, and stops it after a signal or when it leaves the cluster.
  */
 export async function runAgent(
-  command: CommandWith<AgentValues & StartupWarnings & { kafkaEnv?: true }>,
+  command: CommandWith<AgentValues & StartupWarnings & ConsoleValues>,
 ): Promise<void> {
   const requestedOptions = readAgentOptions(command);
+  const consoleRequest = readConsoleRequest(command);
   const isBrief = isTerminal("stderr") &&
     requestedOptions.logFormat === "text" &&
     optionSource(command, "logLevel") === "default";
@@ -97,9 +102,13 @@ export async function runAgent(
   if (typeof options === "string") {
     return logger.info("stopped", { cause: options });
   }
+  await using consoleProcess = consoleRequest &&
+    await (await import("./container/console_process.ts")).ConsoleProcess
+      .prepare(consoleRequest, { options, logger });
   const agent = await Agent.start(options, logger).catch((error) => {
     throw withStartHint(error, options);
   });
+  consoleProcess?.start(agent.address);
   // Loading the code leaves about 15 MB of free pages in the allocator.
   createMemory().releaseFreePages();
   handleReloadSignal = () => reloadSettings(command, { agent, logger });

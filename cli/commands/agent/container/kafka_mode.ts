@@ -11,12 +11,19 @@ import {
 } from "node:fs";
 import { hostname } from "node:os";
 import { basename, dirname, join } from "node:path";
-import { VALIDITY_DAYS_MAX } from "../../../../certs/validation.ts";
+import {
+  isValidHost,
+  VALIDITY_DAYS_MAX,
+} from "../../../../certs/validation.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../../core/limits.ts";
 import type { KafkaSetup } from "../../../../net/agent/agent_config.ts";
-import { configDirectory } from "../../../../net/auth/security_files.ts";
+import {
+  configDirectory,
+  SECURITY_FILES,
+} from "../../../../net/auth/security_files.ts";
 import { parseProperties } from "../../../../net/kafka_client/properties.ts";
+import { writeAtomically } from "../../../../net/os/files.ts";
 import { getAllVariables, getEnv } from "../../../../net/os/process.ts";
 import { getSystemCode } from "../../../../net/os/system_error.ts";
 import type { Logger } from "../../../../net/telemetry/logger.ts";
@@ -101,7 +108,7 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
   };
   return {
     options: { kafkaSetup, createsTopics },
-    ...isStandalone && lacksCa && await useOwnCertificates(command),
+    ...isStandalone && lacksCa && await useOwnCertificates(command, logger),
   };
 }
 
@@ -165,7 +172,7 @@ function readPropertiesFile(path: string): PropertiesFile {
  * Creates the security files in the data directory once, and uses them in place of the
  * missing ones. Nobody would renew the certificates, so they have the longest validity.
  */
-async function useOwnCertificates(command: AgentCommand) {
+async function useOwnCertificates(command: AgentCommand, logger: Logger) {
   const own = join(command.opts().dataDir, "certs");
   if (!existsSync(own)) {
     const { initSecurityFiles } = await import("../../../../net/auth/pki.ts");
@@ -181,6 +188,8 @@ async function useOwnCertificates(command: AgentCommand) {
       throw new ProglogError("disk_failed", message, { cause });
     }
   }
+  const { host } = command.opts().advertiseRpcAddr ?? {};
+  if (host !== undefined) await addCertificateHost(own, { host, logger });
   for (const option of command.options) {
     const path = `${option.defaultValue}`;
     if (dirname(path) !== configDirectory(getEnv) || existsSync(path)) continue;
@@ -188,4 +197,35 @@ async function useOwnCertificates(command: AgentCommand) {
     applyFallback(command, option.name(), { text, origin: FLAG });
   }
   return { configDirectory: own };
+}
+
+/**
+ * Reissues the server certificate with the same CA if it lacks the host under which other
+ * containers reach the node.
+ */
+async function addCertificateHost(
+  directory: string,
+  { host, logger }: { readonly host: string; readonly logger: Logger },
+): Promise<void> {
+  const { ca, server } = SECURITY_FILES;
+  if (!isValidHost(host) || !existsSync(join(directory, ca.key))) return;
+  const { planRenewal } = await import("../../../../net/auth/pki.ts");
+  const { describeCertificates } = await import(
+    "../../../../net/auth/certificate_report.ts"
+  );
+  const isCovered = describeCertificates(directory, Date.now())
+    .some(({ file, hosts }) =>
+      file === server.certificate && hosts.includes(host.toLowerCase())
+    );
+  if (isCovered) return;
+  const files = planRenewal({
+    directory,
+    hosts: [host.toLowerCase()],
+    validityDays: VALIDITY_DAYS_MAX,
+  });
+  // The certificate comes last, so that the next start repeats an interrupted change.
+  for (const name of [server.key, server.certificate]) {
+    writeAtomically(...files.filter(({ path }) => basename(path) === name));
+  }
+  logger.info("added the advertised host to the server certificate", { host });
 }

@@ -3,19 +3,26 @@
  * with the settings of public Compose files. All clients have their default settings.
  */
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { parse } from "yaml";
 import { readCodeBlocks } from "../support/code_blocks.ts";
-import { kafkaJs, kcat, netcat } from "../interop/programs.ts";
+import { curl, kafkaJs, kcat, netcat } from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { IS_FULL_SIZE } from "../support/scale.ts";
 import { Compose } from "./support/compose.ts";
+import {
+  ADMIN,
+  createAdminScript,
+  createCallScript,
+} from "./support/console_visit.ts";
 import { Image } from "./support/kubernetes/image.ts";
 import { isolatedNetwork, Network } from "./support/network.ts";
+import { until } from "./support/process.ts";
 import { START_SEQUENCES } from "./support/testcontainers.ts";
 
 const READY = /Kafka Server started/;
 const NODES = ["kafka-1", "kafka-2", "kafka-3"];
+const CONSOLE = ["console-certs", "console"];
 const KAFKAJS = kafkaJs();
 
 /** Commits one transaction and aborts another, and reads the topic in a group. */
@@ -39,9 +46,15 @@ const TRANSACT =
   } });
 })();`;
 
-function readServices(name: string) {
+function readFile(name: string): string {
   const url = new URL(`../../deploy/compose/${name}`, import.meta.url);
-  return parse(Deno.readTextFileSync(url), { merge: true }).services;
+  return Deno.readTextFileSync(url);
+}
+
+/** Returns the services of a file, as Compose reads them in an empty environment. */
+function readServices(name: string) {
+  const text = readFile(name).replaceAll(/\$\{\w+:-\}/g, '""');
+  return parse(text, { merge: true }).services;
 }
 
 const produce = (compose, place, brokers) =>
@@ -57,16 +70,18 @@ const transact = (compose, place, brokers) =>
     .output();
 const shell = (compose, script, name = "kafka") =>
   compose.exec(name, ["sh", "-ec", script]);
+const listTopics = (compose, place, visit) =>
+  compose.run(place, ["sh", "-c", createCallScript(visit, "Topics/List")]);
 
 testWith(
-  allOf(isolatedNetwork(), kcat(), netcat(), KAFKAJS),
+  allOf(isolatedNetwork(), curl(), kcat(), netcat(), KAFKAJS),
   "the image replaces a Kafka container",
   async (t) => {
     const root = await Deno.makeTempDir({ prefix: "proglog-container-" });
     try {
       const image = await Image.build(`${root}/image`);
       await Network.use(
-        ["inner", "outer", "kafka", "redpanda", "certs", ...NODES],
+        ["inner", "outer", "kafka", "redpanda", "certs", ...CONSOLE, ...NODES],
         async (network) => {
           for (const [name, test] of Object.entries(STEPS)) {
             const directory = `${root}/${test.name}`;
@@ -87,7 +102,7 @@ testWith(
 );
 
 const STEPS = {
-  "one-node.yaml serves both networks, and keeps records and revocations":
+  "one-node.yaml serves both networks and a console, and keeps records and revocations":
     oneNode,
   "a service for Confluent's image keeps its volume, user and health checks":
     confluentService,
@@ -103,11 +118,19 @@ const STEPS = {
   ...IS_FULL_SIZE &&
     {
       "three-nodes.yaml keeps its records when a node is recreated": threeNodes,
+      "the consoles of three-nodes.yaml survive a killed leader": threeConsoles,
+      "one-node.yaml starts its console with new volumes": newConsole,
     },
 };
 
 async function oneNode(createProject): Promise<void> {
-  await using compose = createProject(readServices("one-node.yaml"));
+  const services = readServices("one-node.yaml");
+  const { environment } = services.kafka;
+  // The node starts as it did from the file of 0.8.0, which had only Kafka's variables.
+  services.kafka.environment = Object.fromEntries(
+    Object.entries(environment).filter(([name]) => name.startsWith("KAFKA_")),
+  );
+  await using compose = createProject(services);
   await compose.start("kafka");
   // This client connects as soon as the port opens, and does not retry a denial.
   await compose.run("inner", [
@@ -145,16 +168,54 @@ async function oneNode(createProject): Promise<void> {
     "describe:cluster",
   ]);
   await compose.remove("kafka", "SIGKILL");
+  const readCertificates = () =>
+    ["ca.pem", "root-client.pem"].map((name) =>
+      Deno.readTextFileSync(`${compose.volume("data")}/data/certs/${name}`)
+    );
+  const certificates = readCertificates();
 
+  services.kafka.environment = environment;
   await compose.start("kafka");
   await compose.untilHealthy("kafka");
   assert.equal(await consume(compose, "inner", "kafka:29092"), "one\n");
   assert.equal(await shell(compose, "proglog access export").output(), rules);
   await shell(compose, "proglog status --check").output();
+  assert.deepEqual(readCertificates(), certificates);
+  const visit = await startConsole(compose, "one-node.yaml");
+  assert.match(await listTopics(compose, "outer", visit).output(), /"events"/);
   assert.match(
     await (await compose.remove("kafka", "SIGTERM")).output(),
     /state=existing/,
   );
+}
+
+/** Follows a file's instructions for its console, and returns the administrator's visit. */
+async function startConsole(compose, file: string) {
+  const instructions = readFile(file);
+  const [, node] = /compose exec (\S+) proglog users/.exec(instructions)!;
+  await (await compose.start("console-certs")).output();
+  await compose.start("console");
+  await shell(compose, createAdminScript(instructions), node).output();
+  await compose.untilHealthy("console");
+  const volume = compose.volume("console");
+  assert.deepEqual(
+    readdirSync(volume).sort(),
+    ["ca.pem", "console-ca.pem", "server-key.pem", "server.pem"],
+  );
+  const flags = `--cacert ${volume}/console-ca.pem`;
+  return { url: "https://localhost:8500", flags, login: ADMIN };
+}
+
+async function newConsole(createProject): Promise<void> {
+  await using compose = createProject(readServices("one-node.yaml"));
+  await compose.start("kafka");
+  await compose.untilHealthy("kafka");
+  const visit = await startConsole(compose, "one-node.yaml");
+  // A later `up` keeps the certificate that the browser trusts.
+  await (await compose.start("console-certs")).output();
+  assert.match(await listTopics(compose, "outer", visit).output(), /"default"/);
+  const stranger = listTopics(compose, "outer", { ...visit, login: undefined });
+  assert.match((await stranger.exited).text, /error: 401/);
 }
 
 /** The settings are from getsentry/self-hosted and confluentinc/cp-all-in-one. */
@@ -171,6 +232,7 @@ async function confluentService(createProject): Promise<void> {
       KAFKA_AUTO_CREATE_TOPICS_ENABLE: "false",
       KAFKA_NUM_PARTITIONS: "2",
       PROGLOG_KAFKA_PARTITIONS: "3",
+      PROGLOG_CONSOLE_ADDR: ":8500",
       KAFKA_OPTS: "-Dpassword=secret",
     },
     volumes: ["data:/var/lib/kafka/data", "init:/docker-entrypoint-initdb.d"],
@@ -235,6 +297,12 @@ async function confluentService(createProject): Promise<void> {
       "/opt/kafka/bin/kafka-topics.sh --bootstrap-server kafka:29092 --list '||' exit 1",
     ).output(),
     "default\nlarge\n",
+  );
+  await compose.untilLogged("kafka", /serving the console/);
+  assert.match(container.text, /console has no login .* anyone who reaches/);
+  assert.match(
+    await listTopics(compose, "inner", { url: "http://kafka:8500" }).output(),
+    /"large"/,
   );
   for (const [pattern, expected] of [["lar", ""], ["none,l.*", "large\n"]]) {
     const list =
@@ -545,4 +613,47 @@ async function threeNodes(createProject): Promise<void> {
   assert.equal(await consume(compose, "outer", "localhost:9092"), "one\n");
   await shell(compose, "proglog status --wait --timeout 60s", "kafka-1")
     .output();
+}
+
+/** Runs the console with logins, and on each node the console without. */
+async function threeConsoles(createProject): Promise<void> {
+  const services = readServices("three-nodes.yaml");
+  for (const name of NODES) {
+    services[name].environment.PROGLOG_CONSOLE_ADDR = ":8500";
+  }
+  await using compose = createProject(services);
+  await (await compose.start("certs")).output();
+  for (const name of NODES) await compose.start(name);
+  for (const name of NODES) {
+    await compose.untilHealthy(name);
+    await compose.untilLogged(name, /serving the console/);
+  }
+  const login = await startConsole(compose, "three-nodes.yaml");
+  const listVisits = (names: readonly string[]) => [
+    ["outer", login],
+    ...names.map((name) => ["inner", { url: `http://${name}:8500` }]),
+  ];
+  let topicCount = 0;
+  const createTopic = (place, visit) => {
+    const topic = { name: `topic-${topicCount++}`, partitionCount: 1 };
+    const script = createCallScript(visit, "Topics/Create", topic);
+    return compose.run(place, ["sh", "-c", script]);
+  };
+  for (const [place, visit] of listVisits(NODES)) {
+    await createTopic(place, visit).output();
+  }
+  const findLeader = async (name: string) => {
+    const { text } = await shell(compose, "proglog status", name).exited;
+    return /led by (kafka-\d)/.exec(text)?.[1];
+  };
+  const leader = await findLeader("kafka-1");
+  await compose.remove(leader, "SIGKILL");
+  const survivors = NODES.filter((name) => name !== leader);
+  await until(
+    "another node leads",
+    async () => survivors.includes(await findLeader(survivors[0])),
+  );
+  for (const [place, visit] of listVisits(survivors)) {
+    await createTopic(place, visit).output();
+  }
 }

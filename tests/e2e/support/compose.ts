@@ -13,7 +13,7 @@ import { until } from "./process.ts";
 
 /** The keys of a service that this file implements. It restarts no container. */
 const KEYS =
-  "image restart read_only depends_on healthcheck user network_mode entrypoint command volumes hostname ports environment"
+  "image profiles restart read_only depends_on healthcheck user network_mode entrypoint command volumes hostname ports environment"
     .split(" ");
 
 /** A program that forwards a port on loopback to HOST:PORT, like Docker's proxy. */

@@ -158,7 +158,7 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   // Less common networks. The tier "ci" follows the invitations of the manual.
   { tier: "soak", pattern: "tests/e2e/invite_networks_test.ts" },
   // The chart on Kubernetes controllers. The tier "ci" tests its templates.
-  { tier: "soak", pattern: "tests/e2e/kubernetes{,_restore}_test.ts" },
+  { tier: "soak", pattern: "tests/e2e/kubernetes{,_console,_restore}_test.ts" },
   // Repeated builds. The tier "ci" installs and runs the executable and the npm
   // packages once.
   { tier: "soak", pattern: "tests/interop/{npm_git,release}_test.ts" },

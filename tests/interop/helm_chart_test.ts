@@ -48,6 +48,22 @@ const VARIANTS: readonly Values[] = [
   {},
   {
     ...CERT_MANAGER,
+    console: {
+      enabled: true,
+      replicas: 2,
+      readOnly: true,
+      tls: { dnsNames: ["console.example.net"] },
+      service: { type: "LoadBalancer", annotations: { a: "b" } },
+      schemaRegistry: {
+        url: "https://registry:8081",
+        loginSecretName: "login",
+        caSecretName: "registry-ca",
+      },
+      podAnnotations: { a: "b" },
+      podLabels: { a: "b" },
+      nodeSelector: { pool: "tools" },
+      tolerations: [{ key: "tools", operator: "Exists" }],
+    },
     replicas: 5,
     imagePullSecrets: [{ name: "pull" }],
     storageClassName: "gp3",
@@ -72,6 +88,7 @@ const VARIANTS: readonly Values[] = [
     networkPolicy: {
       egress: [{ ports: [{ port: 443 }] }],
       clients: [{ podSelector: { matchLabels: { app: "shop" } } }],
+      consoleClients: [{ namespaceSelector: {} }],
       scrapers: [{ namespaceSelector: {} }],
       externalClients: [{ ipBlock: { cidr: "192.0.2.0/24" } }],
     },
@@ -90,6 +107,7 @@ const VARIANTS: readonly Values[] = [
   },
   {
     ...CERT_MANAGER,
+    console: { enabled: true, behindProxy: "https://example.net/proglog/" },
     kafka: {
       enabled: true,
       protocol: "plaintext",
@@ -126,7 +144,8 @@ testWith(
     const find = async (values: Values) => {
       const objects = await render(values);
       const getSpec = (kind: string) =>
-        objects.find((object) => object.kind === kind)?.["spec"];
+        objects.find((it) => it.kind === kind && it.metadata.name === "proglog")
+          ?.["spec"];
       const [{ envFrom }] = getSpec("StatefulSet").template.spec.containers;
       return { envFrom, ...getSpec("NetworkPolicy") };
     };
@@ -201,7 +220,7 @@ testWith(
         container,
         hosts: [...dnsNames, ...ipAddresses],
         services: find("Service", "external"),
-        rule: find("NetworkPolicy")[0].spec.ingress[2],
+        rule: find("NetworkPolicy", "proglog")[0].spec.ingress.at(-2),
       };
     };
     const balanced = await describe(VARIANTS[1]!);
@@ -557,5 +576,79 @@ testWith(
       const { args } = spec.template.spec.containers[0];
       assert.equal(args.includes("--kafka-defaults"), defaults === true);
     }
+  },
+);
+
+testWith(
+  helmProgram(),
+  "the chart gives the console only the cluster's CA and a server's key",
+  async () => {
+    const listFiles = async (console: Values, values: Values = {}) => {
+      const objects = await render({
+        ...values,
+        console: { enabled: true, ...console },
+      });
+      const { spec } = objects.find(({ kind }) => kind === "Deployment")!;
+      const { sources } = spec.template.spec.volumes.at(-1).projected;
+      return sources.flatMap(({ secret: { name, items } }) =>
+        items.map(({ key, path }) => `${path}=${name}/${key}`)
+      ).join(" ");
+    };
+    const ca = "ca.pem=proglog-tls/ca.pem";
+    assert.equal(
+      await listFiles({}),
+      `${ca} server.pem=proglog-tls/server.pem server-key.pem=proglog-tls/server-key.pem`,
+    );
+    assert.equal(
+      await listFiles({ tls: { secretName: "own" } }),
+      `${ca} server.pem=own/tls.crt server-key.pem=own/tls.key`,
+    );
+    assert.equal(
+      await listFiles({}, CERT_MANAGER),
+      "ca.pem=proglog-server/ca.crt server.pem=proglog-console/tls.crt server-key.pem=proglog-console/tls.key",
+    );
+    assert.equal(await listFiles({ behindProxy: "https://a.test/" }), ca);
+    for (
+      const [console, message] of [
+        [{ behindProxy: "http://a.test/" }, /must be the https:\/\/ URL/],
+        [
+          { behindProxy: "https://a.test/", tls: { secretName: "own" } },
+          /has no effect with console.behindProxy/,
+        ],
+        [{ schemaRegistry: { loginSecretName: "a" } }, /url must name/],
+      ]
+    ) await assert.rejects(listFiles(console), message);
+  },
+);
+
+testWith(
+  helmProgram(),
+  "the chart keeps the console's pods apart from the nodes, and lets them reach the nodes",
+  async () => {
+    for (const console of [null, {}]) {
+      assert.doesNotMatch(JSON.stringify(await render({ console })), /console/);
+    }
+    const objects = await render(VARIANTS[1]!);
+    const find = (kind: string, name: string) =>
+      objects.find((it) => it.kind === kind && it.metadata.name === name)!.spec;
+    const { labels } = find("Deployment", "proglog-console").template.metadata;
+    const selectsConsole = (selector: Values) =>
+      Object.entries(selector).every(([key, value]) => labels[key] === value);
+    const selecting = objects.filter(({ spec }) => {
+      const selector = spec?.selector ?? spec?.podSelector;
+      return selector && selectsConsole(selector.matchLabels ?? selector);
+    });
+    assert.deepEqual(
+      selecting.map(({ kind, metadata }) => `${kind} ${metadata.name}`).sort(),
+      ["Deployment", "NetworkPolicy", "Service"]
+        .map((kind) => `${kind} proglog-console`),
+    );
+    const rules = find("NetworkPolicy", "proglog").ingress.filter((
+      { from: [{ podSelector }] },
+    ) => podSelector && selectsConsole(podSelector.matchLabels));
+    assert.deepEqual(rules.map(({ ports }) => ports), [[{ port: "rpc" }]]);
+    const { dnsNames, usages } = find("Certificate", "proglog-console");
+    assert.ok(dnsNames.includes("console.example.net"));
+    assert.ok(!usages.includes("client auth"));
   },
 );

@@ -101,6 +101,44 @@ kafka:
     annotations: {}
     loadBalancerSourceRanges: []
 
+# The web console, in which each person logs in with a user's password or token.
+console:
+  enabled: false
+  # The console stores nothing, so its pods need no session affinity.
+  replicas: 1
+  port: 8500
+  readOnly: false
+  # The URL at which an Ingress or another proxy with TLS serves the console, such as
+  # https://tools.example.net/proglog/. The pods then serve plain HTTP.
+  behindProxy: ""
+  tls:
+    # A Secret with the keys tls.crt and tls.key, from any CA. If empty, cert-manager
+    # issues a certificate. Without cert-manager, the console then shares the nodes'
+    # server certificate and its key.
+    secretName: ""
+    # Additional DNS names for the certificate from cert-manager.
+    dnsNames: []
+  service:
+    type: ClusterIP
+    annotations: {}
+  # A registry with Confluent's API, with which the console decodes records.
+  schemaRegistry:
+    url: ""
+    # A Secret whose key "login" has USER:PASSWORD or a bearer token.
+    loginSecretName: ""
+    # A Secret whose key ca.crt verifies the registry. Defaults to the public CAs.
+    caSecretName: ""
+  resources:
+    requests:
+      cpu: 100m
+      memory: 128Mi
+    limits:
+      memory: 512Mi
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {}
+  tolerations: []
+
 # Access to an archive in S3. Enable it with `proglog backup enable`.
 archive:
   # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Leave it empty
@@ -126,9 +164,11 @@ networkPolicy:
   # The same for the port of kafka.external. The sources may be the addresses of
   # Kubernetes nodes or load balancers, instead of those of the clients.
   externalClients: []
-  # The NetworkPolicy `egress` rules for the archive, its credentials and a trace
-  # collector. An empty list leaves egress unrestricted. Otherwise nodes can reach
-  # only these destinations, DNS and each other.
+  # The same for the console's port. With console.behindProxy, name only the proxy.
+  consoleClients: []
+  # The NetworkPolicy `egress` rules for the archive, its credentials, a trace collector
+  # and a schema registry. An empty list leaves egress unrestricted. Otherwise pods can
+  # reach only these destinations, DNS and the nodes.
   egress: []
 
 podDisruptionBudget:

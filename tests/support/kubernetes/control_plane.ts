@@ -15,10 +15,13 @@ const DAY_MS = 86_400_000;
 const START_TIMEOUT_MS = 60_000;
 const LOG_LINES = 20;
 const CONTROLLERS = [
+  "deployment-controller",
   "disruption-controller",
   "endpointslice-controller",
   "garbage-collector-controller",
   "persistentvolumeclaim-protection-controller",
+  "replicaset-controller",
+  "serviceaccount-controller",
   "statefulset-controller",
 ];
 /** Namespace labels that select the strictest Pod Security Standard. */

@@ -14,6 +14,12 @@
 {{- $_ := set $kinds "server" (dict "hosts" (concat $hosts .Values.tls.dnsNames) "usages" (list "digital signature" "server auth")) }}
 {{- $_ := set $kinds "peer" (dict "uris" (list "proglog://peer") "usages" (list "digital signature" "server auth" "client auth")) }}
 {{- $_ := set $kinds "root" (dict "usages" (list "digital signature" "client auth")) }}
+{{- if eq (include "proglog.consoleTls" .) "certManager" }}
+{{- $console := printf "%s-console" $name }}
+{{- $qualified := printf "%s.%s" $console .Release.Namespace }}
+{{- $names := list "localhost" $console $qualified (printf "%s.svc" $qualified) (printf "%s.svc.%s" $qualified .Values.clusterDomain) }}
+{{- $_ := set $kinds "console" (dict "hosts" (concat $names ((.Values.console.tls).dnsNames | default list)) "addresses" (list "127.0.0.1" "::1") "usages" (list "digital signature" "server auth")) }}
+{{- end }}
 {{- range $kind, $own := $kinds }}
 ---
 apiVersion: cert-manager.io/v1
@@ -30,7 +36,7 @@ spec:
   dnsNames:
     {{- toYaml . | nindent 4 }}
   ipAddresses:
-    {{- toYaml $addresses | nindent 4 }}
+    {{- toYaml ($own.addresses | default $addresses) | nindent 4 }}
   {{- end }}
   {{- with $own.uris }}
   uris:

@@ -32,6 +32,14 @@ spec:
         - port: serf-tcp
         - port: serf-udp
           protocol: UDP
+    {{- if (.Values.console).enabled }}
+    - from:
+        - podSelector:
+            matchLabels:
+              {{- include "proglog.consoleSelector" . | nindent 14 }}
+      ports:
+        - port: rpc
+    {{- end }}
     - ports:
         - port: rpc
         {{- if include "proglog.kafkaPort" . }}

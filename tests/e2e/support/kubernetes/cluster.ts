@@ -121,13 +121,13 @@ export class Kubernetes {
         ? await kubelet.reclaimAfter(() =>
           runShell(this.#workspace, exports + command)
         )
-        : await this.#exec(pod, args.split(/ +/));
+        : await this.exec(pod, args.split(/ +/));
     }
     return output;
   }
 
   /** Waits until a pod is running, runs a command in it, and returns its stdout. */
-  async #exec(name: string, command: readonly string[]): Promise<string> {
+  async exec(name: string, command: readonly string[]): Promise<string> {
     const { pods } = this.#components.kubelet;
     await until(`${name} is running`, () => pods.has(name), READY_TIMEOUT_MS);
     const { code, stdout, stderr } = await pods.get(name)!.exec(command)

@@ -26,6 +26,15 @@ const CLAIMS = `${CORE}/persistentvolumeclaims`;
 const ENDPOINTS =
   `/apis/discovery.k8s.io/v1/namespaces/${RELEASE.namespace}/endpointslices`;
 
+/** The nodes of the test network for the pods of a Deployment, whose names are random. */
+export const DEPLOYMENT_NODES = [
+  "replica-1",
+  "replica-2",
+  "replica-3",
+  "replica-4",
+  "replica-5",
+];
+
 /** The dependencies of a `Kubelet`. */
 export interface KubeletOptions {
   readonly api: KubernetesApi;
@@ -45,6 +54,8 @@ export class Kubelet {
   /** The UIDs of the pods that are marked for deletion. */
   readonly #terminating = new Set<string>();
   readonly #crashed = new Set<string>();
+  /** The number of pods that Deployments have created. */
+  #replicaCount = 0;
   /** The DNS records that were published last, for detecting changes. */
   #publishedRecords = "";
   #isStopped = false;
@@ -115,8 +126,11 @@ export class Kubelet {
 
   async #start(name: string, spec: KubernetesObject): Promise<Pod> {
     const { api, network, image, directory, dns } = this.#options;
-    network.move(name);
-    const { host: address, namespace = "" } = network.location(name);
+    // Only the pods of a StatefulSet have a host name.
+    const node = spec["hostname"] ??
+      DEPLOYMENT_NODES[this.#replicaCount++ % DEPLOYMENT_NODES.length];
+    network.move(node);
+    const { host: address, namespace = "" } = network.location(node);
     const fullName = `${spec["hostname"]}.${spec["subdomain"]}.${ZONE}`;
     const pod = await Pod.start({
       name,

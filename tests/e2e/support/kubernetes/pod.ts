@@ -175,6 +175,11 @@ export class Pod {
     const port = this.#container["ports"]
       .find(({ name }: KubernetesObject) => name === httpGet.port);
     const url = `http://${this.address}:${port.containerPort}${httpGet.path}`;
+    if (httpGet.scheme === "HTTPS") {
+      // A kubelet does not verify the certificate.
+      const args = ["-ksf", "--noproxy", "*", url.replace("http", "https")];
+      return (await new Deno.Command("curl", { args }).output()).success;
+    }
     try {
       const response = await fetch(url);
       await response.body?.cancel();

@@ -111,7 +111,7 @@ Deno.test("compileJsonSchema() follows the draft that the schema names", () => {
   ];
   for (const [$schema, keywords, valid, invalid] of rows) {
     const { encode } = compile({ $schema, ...keywords });
-    assert.equal(encode(valid), valid, $schema);
+    assert.equal(encode(valid), valid, String($schema));
     assert.throws(() => encode(invalid), { code: "invalid_argument" }, $schema);
   }
 });

@@ -56,6 +56,11 @@ export const BENCHMARKS: readonly Benchmark[] = [
     summary: "the copy from Kafka, compared with MirrorMaker",
   },
   {
+    name: "schemas",
+    file: "schemas.ts",
+    summary: "decoding Avro, compared with Confluent's client for Python",
+  },
+  {
     name: "transactions",
     file: "transactions.ts",
     summary: "the goals of Kafka transactions",

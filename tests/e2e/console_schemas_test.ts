@@ -51,6 +51,10 @@ testWith(
         await appendOrder(session);
         await correctJob(session);
       });
+      await openConsole(cluster, [], async ({ page }) => {
+        await open(page, "#topics/orders");
+        await page.getByText("--schema-registry").waitFor();
+      });
     }),
 );
 
@@ -95,6 +99,12 @@ async function findOldOrder({ page }: ConsoleSession) {
   await page.getByText("Avro schema 1").waitFor();
   await checkAccessibility(page, "avro");
   assert.match(page.url(), /#topics\/orders\?from=beginning&search=ada$/);
+  await page.getByRole("button", { name: "Export…" }).click();
+  const downloading = page.waitForEvent("download");
+  await page.getByRole("button", { name: "Download" }).click();
+  const line = Deno.readTextFileSync(await (await downloading).path());
+  assert.match(JSON.parse(line).value, /"customer":"<b>Ada<\/b>"/);
+  await page.keyboard.press("Escape");
   await page.getByLabel(/^As/).selectOption("hex");
   await page.locator("pre", { hasText: "00 00 00 00 01 82" }).waitFor();
   await page.getByLabel(/^As/).selectOption("auto");

@@ -124,17 +124,23 @@ export class Registry {
     if (status === 404 && /^404\d\d$/.test(String(body["error_code"]))) {
       return undefined;
     }
-    const [code, hint] = this.#explainStatus(status);
+    const [code, hint] = this.#explainStatus(status, path);
     const reason = `GET ${path} returned status ${status}`;
     throw this.#http.error(code, hint ? `${reason}; ${hint}` : reason);
   }
 
-  #explainStatus(status: number): [code: ErrorCode, hint?: string] {
+  #explainStatus(
+    status: number,
+    path: string,
+  ): [code: ErrorCode, hint?: string] {
     if (status === 401) {
       const hint = this.#http.hasLogin ? "it rejects the" : "it requires a";
       return ["unauthenticated", `${hint} login`];
     }
     if (status === 403) return ["permission_denied", "it denies the access"];
+    if (status === 404 && path.startsWith("/schemas/guids/")) {
+      return ["unavailable", "it does not support GUIDs, or the URL is wrong"];
+    }
     if (status === 404) return ["unavailable", URL_HINT];
     if (status >= 300 && status < 400) {
       return [

@@ -300,6 +300,11 @@ Deno.test("openSchemas() names a registry that fails, and recovers", async () =>
     }
   }
   assert.ok(!registry.requests.includes("GET /moved"));
+  registry.failure = json(404, 404);
+  await assert.rejects(
+    schemas.findEncoder({ id: test.first.guid }),
+    /does not support GUIDs/,
+  );
   registry.failure = undefined;
   await registry.stop();
   await Promise.all(

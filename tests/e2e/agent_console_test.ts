@@ -1,20 +1,24 @@
 /** Tests the console that `proglog agent --kafka-env --console-addr` serves. */
 import assert from "node:assert/strict";
 import { listProcesses } from "../../net/os/process_table.ts";
+import { FakeRegistry } from "../support/fake_registry.ts";
 import { type AgentProcess, until, Workspace } from "./support/process.ts";
 
 const KAFKA = { KAFKA_LISTENERS: "PLAINTEXT://127.0.0.1:0" };
 
 /** Waits until the agent has started its console `count` times, and returns its URL. */
 async function untilServing(agent: AgentProcess, count: number) {
-  const findUrls = () =>
-    agent.log.match(/(?<=serving the console.*)http:\/\/127\.0\.0\.1:\d+/g);
-  await until("the console listens", () => findUrls()?.length === count);
-  return findUrls()!.at(-1)!;
+  const findAddresses = () => agent.log.match(/(?<=console_addr=)\S+/g);
+  await until("the console listens", () => findAddresses()?.length === count);
+  return `http://${findAddresses()!.at(-1)}`;
 }
 
-async function call(url: string, method: string, request = {}) {
-  const response = await fetch(`${url}/proglog.v1.${method}`, {
+function call(url: string, method: string, request = {}) {
+  return post(url, `/proglog.v1.${method}`, request);
+}
+
+async function post(url: string, path: string, request: object) {
+  const response = await fetch(url + path, {
     method: "POST",
     headers: { "content-type": "application/json", origin: url },
     body: JSON.stringify(request),
@@ -32,7 +36,13 @@ function isRunning(pid: number): boolean {
 
 Deno.test("--console-addr serves the anonymous subject from a process that the agent supervises", async () => {
   await Workspace.use(async (workspace) => {
-    const env = { ...KAFKA, PROGLOG_CONSOLE_ADDR: "127.0.0.1:0" };
+    await using registry = new FakeRegistry({ login: "ui:hunter2" });
+    registry.register("orders-value", { type: "string" });
+    const env = {
+      ...KAFKA,
+      PROGLOG_CONSOLE_ADDR: "127.0.0.1:0",
+      PROGLOG_SCHEMA_REGISTRY: registry.url.replace("//", "//ui:hunter2@"),
+    };
     const agent = await workspace.agent({ args: ["--kafka-env"], env });
     const run = (...args: string[]) =>
       workspace.run([...args, ...agent.address]);
@@ -41,6 +51,18 @@ Deno.test("--console-addr serves the anonymous subject from a process that the a
     assert.match(agent.log, /every local program the rights of \*anonymous/);
     const orders = { name: "orders", partitionCount: 1 };
     assert.equal((await call(url, "Topics/Create", orders)).status, 200);
+    // The magic byte, the schema ID 1, and the Avro string "hi".
+    const bytes = Uint8Array.of(0, 0, 0, 0, 1, 4, 0x68, 0x69).toBase64();
+    const decoded = await post(url, "/schemas/decode", {
+      topic: "orders",
+      fields: [{ role: "value", bytes, headers: [] }],
+    });
+    assert.equal(
+      JSON.parse(decoded.text).results?.[0].json,
+      '"hi"',
+      decoded.text,
+    );
+    assert.doesNotMatch(agent.log, /hunter2/);
 
     // A console that hangs or dies does not affect the node.
     Deno.kill(findChild(agent), "SIGSTOP");

@@ -139,7 +139,7 @@ export class ConsoleProcess implements AsyncDisposable {
     }
     const port = Number(line.slice(LISTENING_PREFIX.length));
     this.#logger.info("serving the console", {
-      url: `http://${formatEndpoint({ ...this.#address, port })}`,
+      console_addr: formatEndpoint({ ...this.#address, port }),
       ...this.#registry && { schema_registry: this.#registry.url },
     });
   }

@@ -162,7 +162,13 @@ function createRouter(
     : "";
   const hasSchemas = schemas !== undefined;
   const schemaRoutes = createSchemaRoutes(schemas);
-  const page = createPageRoute({ isReadOnly, hasLogins, isAnonymous: visitors.kind === "anonymous", hasSchemas, basePath });
+  const page = createPageRoute({
+    isReadOnly,
+    hasLogins,
+    isAnonymous: visitors.kind === "anonymous",
+    hasSchemas,
+    basePath,
+  });
   return (request, routeCall) => {
     const head = removePrefix(request, basePath);
     if (head.path === "/healthz") return textRoute(200, "ok");

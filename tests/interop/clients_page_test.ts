@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { startNginx } from "../e2e/support/nginx.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import { chromium as playwright } from "../support/browser_tools.ts";
 import { runProgram } from "../../scripts/tools/run_program.ts";
@@ -265,32 +266,4 @@ testWith(
 function freePort(): number {
   using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   return listener.addr.port;
-}
-
-/** Starts nginx with the given server block and waits until it is listening. */
-async function startNginx(workspace: Workspace, server: string) {
-  const file = workspace.path("nginx.conf");
-  const tempPaths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
-    .map((name) => `${name}_temp_path ${workspace.path(name)};`);
-  const http = [...tempPaths, "access_log off;", server].join("\n");
-  await Deno.writeTextFile(file, `events {}\nhttp {\n${http}}\n`);
-  const settings = `daemon off; error_log stderr notice; pid ${file}.pid;`;
-  const child = new Deno.Command("nginx", {
-    args: ["-c", file, "-g", settings],
-    stderr: "piped",
-  }).spawn();
-  const reader = child.stderr.pipeThrough(new TextDecoderStream()).getReader();
-  for (let output = ""; !output.includes("start worker process ");) {
-    const { done, value } = await reader.read();
-    if (done) throw new Error(`nginx did not start: ${output}`);
-    output += value;
-  }
-  return {
-    pid: child.pid,
-    [Symbol.asyncDispose]: async () => {
-      child.kill("SIGTERM");
-      while (!(await reader.read()).done) continue;
-      await child.status;
-    },
-  };
 }

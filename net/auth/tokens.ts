@@ -13,11 +13,10 @@ import { isPlainName, normalizeName, quoteName } from "../../core/names.ts";
 import { pathExists, readText, writeAtomically } from "../os/files.ts";
 import { type CsvLine, formatCsvLine, parseCsv } from "./csv_lines.ts";
 import { type Watch, watchFiles } from "./file_watch.ts";
-import { hashToken } from "../token_hash.ts";
+import { hashToken, TOKEN_PREFIX } from "../token_hash.ts";
 
 export { hashToken };
 
-const TOKEN_PREFIX = "proglog_";
 const TOKEN_BYTES = 32;
 const HASH_PATTERN = /^[0-9a-f]{64}$/i;
 const TIMESTAMP_PATTERN = /^\d{4}-\d\d-\d\dT\d\d:\d\d[\d:.]*(Z|[+-]\d\d:\d\d)$/;

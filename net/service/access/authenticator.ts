@@ -107,10 +107,11 @@ export class Authenticator {
     if (this.age.isInUse) await this.age.confirm();
   }
 
-  /** Like `refresh`, but returns the error if no leader confirms the credentials. */
+  /** Like `refresh`, but returns the error if this node may still lack a credential. */
   async tryRefresh(): Promise<ProglogError | undefined> {
     try {
       await this.refresh();
+      this.age.checkComplete();
       return undefined;
     } catch (error) {
       if (!isProglogError(error, "unavailable")) throw error;

@@ -17,6 +17,7 @@ import {
   toSalt,
   verifyProof,
 } from "../../passwords.ts";
+import { TOKEN_PREFIX } from "../../token_hash.ts";
 import {
   type LoginAttempt,
   LoginThrottle,
@@ -117,8 +118,10 @@ export class PasswordVerifier {
       return false;
     });
     if (match !== undefined) return match;
-    // Some clients also send their token as the user name.
-    const user = attempt.user === text ? "" : attempt.user;
+    // Some clients also send their token as the user name, and people mistake the fields.
+    const isSecret = attempt.user === text ||
+      attempt.user.startsWith(TOKEN_PREFIX);
+    const user = isSecret ? "" : attempt.user;
     throw loginError(
       { ...attempt, user },
       "the user name or password is wrong, or the token is unknown, expired or revoked",
@@ -139,8 +142,9 @@ export class PasswordVerifier {
 }
 
 function loginError({ user }: LoginAttempt, reason: string): ProglogError {
+  const name = user === "" ? "" : ` as ${quoteName(user)}`;
   return new ProglogError(
     "unauthenticated",
-    `Cannot log in as ${quoteName(user)}: ${reason}`,
+    `Cannot log in${name}: ${reason}`,
   );
 }

@@ -82,7 +82,6 @@ export function sessionOperations(
       method: Access.method.logIn,
       isUnlimited: true,
       isAudited: ({ secret }) => !isSessionToken(secret),
-      // The name of a failed login may be a mistyped secret.
       toAuditLines: (_, response) => [{ user: response?.subject }],
     }, (call, request) => logIn(createContext(call), request)),
     logOut: dispatcher.onLeader<Plain<LogOutRequest>, Fields<LogOutResponse>>({

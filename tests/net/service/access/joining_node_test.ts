@@ -43,3 +43,10 @@ Deno.test("a client with a token gets a retriable error until the node has joine
   assert.ok(!authenticator.admitsAnonymous);
   assert.throws(admit, { code: "unauthenticated" });
 });
+
+Deno.test("tryRefresh() makes a failed login retriable until the node has joined", async () => {
+  const { state, authenticator } = createNode();
+  assert.match((await authenticator.tryRefresh()).message, /has not joined/);
+  state.isJoining = false;
+  assert.equal(await authenticator.tryRefresh(), undefined);
+});

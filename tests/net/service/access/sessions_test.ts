@@ -64,6 +64,10 @@ Deno.test("logIn() rejects a disabled user, another name, and a token of a file"
     await assert.rejects(logIn(ANN_TOKEN, "cy"), /belongs to "ann"/);
     await assert.rejects(logIn(FILE_TOKEN), /node's file/);
     await assert.rejects(logIn("unknown"), REJECTED);
+    // The audit log has the message, which must not repeat a token in the wrong field.
+    await assert.rejects(logIn("ann", ANN_TOKEN), {
+      message: /^Cannot log in: /,
+    });
     await change([put(user("ann", "disabled"))]);
     await assert.rejects(logIn(ANN_TOKEN), /disabled/);
   }));

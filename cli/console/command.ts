@@ -92,7 +92,7 @@ function declareConsoleCommand() {
         "--behind-proxy <url>",
         "with --login: serve plain HTTP to a proxy that ends TLS at this URL, which may have a path",
         parseProxyUrl,
-      ),
+      ).conflicts(["serverTlsCertFile", "serverTlsKeyFile"]),
     );
 }
 

@@ -89,12 +89,6 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
     others: ["login"],
   },
   {
-    command: "console",
-    options: ["server-tls-cert-file", "server-tls-key-file"],
-    when: "with",
-    others: ["behind-proxy"],
-  },
-  {
     command: "produce",
     options: ["batch"],
     when: "with",

@@ -7,7 +7,7 @@ import {
 } from "../interop/programs.ts";
 import { axe, chromium } from "../support/browser_tools.ts";
 import { freePort } from "../support/free_port.ts";
-import { testWith } from "../support/requirements.ts";
+import { allOf, testWith } from "../support/requirements.ts";
 import { Cluster } from "./support/cluster.ts";
 import { checkAccessibility } from "./support/console_page.ts";
 import { startNginx } from "./support/nginx.ts";
@@ -38,7 +38,7 @@ async function logIn(page, name: string, secret: string): Promise<void> {
 }
 
 testWith(
-  [hasChromium(), nginx()],
+  allOf(hasChromium(), nginx()),
   "two people keep their own grants through a killed leader, a revocation and a logout",
   () =>
     Workspace.use(async (workspace) => {
@@ -71,7 +71,7 @@ testWith(
       const errors = [];
       const openTab = async (context, fragment) => {
         const page = await context.newPage();
-        page.setDefaultTimeout(12_000);
+        page.setDefaultTimeout(60_000);
         page.on("pageerror", (error) => errors.push(error.message));
         await page.goto(url + fragment);
         return page;

@@ -48,6 +48,8 @@ const SAMPLES = [
   "192.0.2.2",
   "2099-01-01T00:00Z",
   "2099-01-02T00:00Z",
+  "https://a.test",
+  "https://b.test",
   "always",
   "never",
   "consume:a",

@@ -117,13 +117,7 @@ export function JobDialog(props: Props) {
           ? "Correct"
           : label} ${subject}${place}</h2>
         <p>${effect}</p>
-        ${otherQueues.length > 0 &&
-          html`
-            <p
-              class="warn">Other queues of the topic will also run a retried job: ${otherQueues
-                .map((name) => formatQueueTitle(locate(queue.log).topic, name))
-                .join(", ")}.</p>
-          `}
+        ${renderOtherQueues(locate(queue.log).topic, otherQueues)}
         ${retriesDead && !isWholeTab && !props.isCorrection && !draft && html`
           <p><button type="button" onClick=${startCorrection}>
             Correct the value</button></p>
@@ -144,6 +138,14 @@ export function JobDialog(props: Props) {
       </form>
     </dialog>
   `;
+}
+
+/** Renders a warning if other queues of the topic would also run a retried job. */
+function renderOtherQueues(topic: string, names: readonly string[]) {
+  const titles = names.map((name) => formatQueueTitle(topic, name)).join(", ");
+  const text =
+    `Other queues of the topic will also run a retried job: ${titles}.`;
+  return names.length > 0 && html`<p class="warn">${text}</p>`;
 }
 
 function renderEditor(draft: Draft, onChange: (draft: Draft) => void) {

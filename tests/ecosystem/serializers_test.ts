@@ -200,5 +200,5 @@ testWith(
           );
         });
       }
-    }),
+    }, { commands: "process" }),
 );

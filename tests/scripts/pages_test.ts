@@ -287,7 +287,7 @@ const VERSION_PINS: Record<string, readonly [file: string, prefix: string]> = {
   "Quix": ["ecosystem/quix_test.ts", "quixstreams=="],
   "Spring": ["ecosystem/spring_test.ts", "spring-kafka:"],
   "Debezium": ["ecosystem/connect_test.ts", "debezium-connector-postgres:"],
-  "Apicurio": ["ecosystem/schema_registry_test.ts", 'VERSION = "'],
+  "Apicurio": ["ecosystem/support/apicurio.ts", 'VERSION = "'],
 };
 
 Deno.test("the table of tested Kafka applications has the pinned versions", () => {

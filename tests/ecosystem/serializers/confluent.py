@@ -8,6 +8,7 @@ orders below. `read` fails unless a topic holds exactly those orders.
 """
 
 import base64
+import faulthandler
 import json
 import sys
 import tempfile
@@ -214,6 +215,8 @@ def read(
     consumer.close()
 
 
+# Turns a hang into a failure that shows where the program waits.
+faulthandler.dump_traceback_later(2 * TIMEOUT_SECONDS, exit=True)
 match sys.argv[1:]:
     case ["describe"]:
         descriptions = {

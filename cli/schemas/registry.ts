@@ -12,6 +12,8 @@ import type { RegistryOptions, SchemaSource } from "./types.ts";
 
 /** The largest ID of a schema, which is a signed 32-bit integer. */
 const ID_MAX = 2 ** 31 - 1;
+/** Any subject. The response for it shows whether the URL is that of a registry. */
+const PROBE_SUBJECT = "proglog";
 const URL_HINT = "check the URL, which for Apicurio ends in /apis/ccompat/v7";
 
 /** A schema as the registry returns it. */
@@ -124,6 +126,11 @@ export class Registry {
     if (status === 404 && /^404\d\d$/.test(String(body["error_code"]))) {
       return undefined;
     }
+    if (status === 404 && path.startsWith("/schemas/guids/")) {
+      // One record must not end every read of its topic, but a wrong URL must.
+      await this.listVersions(PROBE_SUBJECT);
+      throw unusableError("the registry does not support GUIDs");
+    }
     const [code, hint] = this.#explainStatus(status, path);
     const reason = `GET ${path} returned status ${status}`;
     throw this.#http.error(code, hint ? `${reason}; ${hint}` : reason);
@@ -138,9 +145,6 @@ export class Registry {
       return ["unauthenticated", `${hint} login`];
     }
     if (status === 403) return ["permission_denied", "it denies the access"];
-    if (status === 404 && path.startsWith("/schemas/guids/")) {
-      return ["unavailable", "it does not support GUIDs, or the URL is wrong"];
-    }
     if (status === 404) return ["unavailable", URL_HINT];
     if (status >= 300 && status < 400) {
       return [

@@ -37,7 +37,7 @@ export class FakeRegistry implements AsyncDisposable {
   /** The method and path of each request so far, such as "GET /schemas/ids/1". */
   readonly requests: string[] = [];
   /** Replaces every response while it is set. */
-  failure: (() => Response | Promise<Response>) | undefined;
+  failure: ((request: Request) => Response | Promise<Response>) | undefined;
   readonly #options: FakeRegistryOptions;
   readonly #schemas: FakeSchema[] = [];
   #server: Deno.HttpServer<Deno.NetAddr> | undefined;
@@ -97,7 +97,7 @@ export class FakeRegistry implements AsyncDisposable {
   #respond(request: Request): Response | Promise<Response> {
     const { pathname } = new URL(request.url);
     this.requests.push(`${request.method} ${pathname}`);
-    if (this.failure !== undefined) return this.failure();
+    if (this.failure !== undefined) return this.failure(request);
     const { login, basePath = "" } = this.#options;
     if (login !== undefined) {
       const expected = login.includes(":")

@@ -303,7 +303,7 @@ Deno.test("openSchemas() names a registry that fails, and recovers", async () =>
   registry.failure = json(404, 404);
   await assert.rejects(
     schemas.findEncoder({ id: test.first.guid }),
-    /does not support GUIDs/,
+    /check the URL/,
   );
   registry.failure = undefined;
   await registry.stop();
@@ -380,4 +380,19 @@ Deno.test("openSchemas() refuses invalid options without quoting a secret", () =
       message: /^(?!.*secret).*schema registry/s,
     });
   }
+});
+
+Deno.test("decode() continues after a GUID that the registry cannot look up", async () => {
+  await using test = setUp();
+  test.registry.failure = ({ url }) =>
+    Response.json({ error_code: url.includes("/guids/") ? 404 : 40401 }, {
+      status: 404,
+    });
+  const guid = Uint8Array.fromHex(`01${test.first.guid.replaceAll("-", "")}`);
+  const result = await test.schemas.decode({
+    role: "value",
+    bytes: Uint8Array.of(2),
+    headers: [{ name: "__value_schema_id", value: guid }],
+  });
+  assert.match(show(result), /does not support GUIDs/);
 });

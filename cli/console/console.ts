@@ -22,6 +22,7 @@ import {
 } from "./entrance.ts";
 import { jsonRoute } from "./http.ts";
 import {
+  type HttpServer,
   type HttpServerOptions,
   MESSAGE_BYTES_MAX,
   type ServerFiles,
@@ -101,7 +102,7 @@ export async function startConsole(
   };
   const tls = visitors.kind === "login" ? visitors.tls : undefined;
   await using resources = new AsyncDisposableStack();
-  const { port } = resources.use(
+  const { port, certificate } = resources.use(
     await startHttpServer({
       ...options,
       ...time,
@@ -112,7 +113,7 @@ export async function startConsole(
       route: (head, routeCall) => route(head, routeCall),
     }),
   );
-  const entrance = createEntrance({ ...options, port }, time);
+  const entrance = createEntrance({ ...options, port, certificate }, time);
   resources.defer(() => entrance.close());
   const schemas = options.registry &&
     (await import("../schemas/schemas.ts")).openSchemas(options.registry);
@@ -122,7 +123,10 @@ export async function startConsole(
   return { url: entrance.url, close: () => running.disposeAsync() };
 }
 
-function createEntrance(options: ConsoleOptions, time: Time): Entrance {
+function createEntrance(
+  options: ConsoleOptions & Pick<HttpServer, "certificate">,
+  time: Time,
+): Entrance {
   const { visitors, connection: { tls } } = options;
   switch (visitors.kind) {
     case "link":

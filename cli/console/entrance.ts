@@ -2,6 +2,7 @@
  * The entrance of a console decides who may visit it, and with whose rights a call runs.
  * This file has the two entrances whose visitors share one identity.
  */
+import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import { getHostName } from "../../net/os/process.ts";
@@ -92,11 +93,22 @@ export function rejectionRoute(reason: string): HttpRoute {
 
 /**
  * Returns the address for a link. A browser cannot connect to a wildcard address, so
- * the host name is used in its place.
+ * the host name is used in its place, or else a name that the certificate has.
  */
-export function formatBrowserAddress({ host, port }: Endpoint): string {
-  const isWildcard = host === "0.0.0.0" || host === "::";
-  return formatEndpoint({ host: isWildcard ? getHostName() : host, port });
+export function formatBrowserAddress(
+  { host, port }: Endpoint,
+  certificate?: X509Certificate,
+): string {
+  if (host !== "0.0.0.0" && host !== "::") {
+    return formatEndpoint({ host, port });
+  }
+  const hostName = getHostName();
+  const [, certified = hostName] =
+    /DNS:([\w.-]+)/.exec(certificate?.subjectAltName ?? "") ?? [];
+  return formatEndpoint({
+    host: certificate?.checkHost(hostName) ? hostName : certified,
+    port,
+  });
 }
 
 function shareClients(

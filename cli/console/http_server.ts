@@ -1,4 +1,5 @@
 /** Opens the port of the console, with or without TLS. */
+import { X509Certificate } from "node:crypto";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { TimeSlicer } from "../../core/timing/time_slicer.ts";
@@ -67,6 +68,8 @@ export interface HttpServerOptions {
 /** An open port. */
 export interface HttpServer extends AsyncDisposable {
   readonly port: number;
+  /** The certificate at the start, or undefined without TLS. */
+  readonly certificate: X509Certificate | undefined;
 }
 
 /** Starts to serve. Throws a `ProglogError` if the port or the certificate is unusable. */
@@ -102,6 +105,7 @@ export async function startHttpServer(
   });
   return {
     port: listener.port,
+    certificate: tls && new X509Certificate(tls.cert),
     async [Symbol.asyncDispose]() {
       watch?.stop();
       await listener.close({ drainMs: 0 });

@@ -7,6 +7,7 @@
  *     POST /session     logs in with {subject, secret}, or renews the session with {}
  *     DELETE /session   logs out
  */
+import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
@@ -38,6 +39,8 @@ export interface LoginEntranceOptions extends EntranceOptions {
   readonly caFile: string;
   /** The public address of the proxy that ends TLS. Its path ends in a slash. */
   readonly proxyUrl: URL | undefined;
+  /** The certificate that the console presents, unless a proxy ends TLS. */
+  readonly certificate: X509Certificate | undefined;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** Called with a line for each login, failed login and logout. */
@@ -56,7 +59,7 @@ export class LoginEntrance implements Entrance {
     this.#sessions = new SessionClients(options);
     this.#limiter = new LoginLimiter(options.clock);
     this.url = options.proxyUrl?.href ??
-      `https://${formatBrowserAddress(options)}/`;
+      `https://${formatBrowserAddress(options, options.certificate)}/`;
   }
 
   route(head: HttpHead): HttpRoute | undefined {

@@ -137,8 +137,17 @@ async function readError(response: Response): Promise<CallError> {
       info,
     );
   } catch (_) {
-    return new CallError("unknown", text.trim() || response.statusText);
+    return toHttpError(response, text.trim());
   }
+}
+
+/** Converts a response that is no error of a call, such as the page of a proxy. */
+function toHttpError({ status }: Response, text: string): CallError {
+  const isOutage = status >= 502 && status <= 504;
+  const message = text === "" || text.startsWith("<")
+    ? `The proxy in front of the console has responded with status ${status}`
+    : text;
+  return new CallError(isOutage ? "unavailable" : "unknown", message);
 }
 
 /** Yields the batches of a ConsumeStream call until it ends or is aborted. */

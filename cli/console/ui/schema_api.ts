@@ -13,8 +13,8 @@ import {
 import { CallError, postJson } from "./api.ts";
 import type { Row } from "./rows.ts";
 
-/** The size at which a request ends, in characters of base64. */
-const REQUEST_CHARS_TARGET = 1_000_000;
+/** The size at which a request ends, in characters of base64. nginx accepts 1 MiB by default. */
+const REQUEST_CHARS_TARGET = 400_000;
 /** The size of the largest field that fits into a request with others. */
 const FIELD_CHARS_MAX = 14_000_000;
 const TOO_LARGE: DecodeResult = {

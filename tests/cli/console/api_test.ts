@@ -49,3 +49,21 @@ Deno.test("streamWithResume() resumes only in the log that it has been reading",
     undo();
   }
 });
+
+Deno.test("call() reports a proxy's page for a stopped console as transient", async () => {
+  const page = "<html><head><title>502 Bad Gateway</title></head></html>";
+  const undo = replace(
+    globalThis,
+    "fetch",
+    () => Promise.resolve(new Response(page, { status: 502 })),
+  );
+  try {
+    await assert.rejects(call("List"), {
+      code: "unavailable",
+      message:
+        "The proxy in front of the console has responded with status 502",
+    });
+  } finally {
+    undo();
+  }
+});

@@ -131,14 +131,13 @@ export class Registry {
       await this.listVersions(PROBE_SUBJECT);
       throw unusableError("the registry does not support GUIDs");
     }
-    const [code, hint] = this.#explainStatus(status, path);
+    const [code, hint] = this.#explainStatus(status);
     const reason = `GET ${path} returned status ${status}`;
     throw this.#http.error(code, hint ? `${reason}; ${hint}` : reason);
   }
 
   #explainStatus(
     status: number,
-    path: string,
   ): [code: ErrorCode, hint?: string] {
     if (status === 401) {
       const hint = this.#http.hasLogin ? "it rejects the" : "it requires a";

@@ -23,7 +23,10 @@ testWith(
         );
       }
       const readHistory = async () => (await fetch("/explain")).text();
-      assert.match(await page.evaluate(readHistory), /"message":"Cannot serve cluster/);
+      assert.match(
+        await page.evaluate(readHistory),
+        /"message":"Cannot serve cluster/,
+      );
 
       await startWithOldData(cluster, cluster.names);
       await page.getByText("The node is up").waitFor();

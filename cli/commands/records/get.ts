@@ -137,14 +137,17 @@ function createLookup(client: ProglogClient, command: GetCommand): Lookup {
       : client.topic(topic).get(key, { consistency, onWithheld });
 }
 
-/** Returns the newest record that has one of the forms of a key. Throws `not_found`. */
+/**
+ * Returns the newest record that has one of the forms of a key. Throws `not_found` if
+ * there is none, or if it is a tombstone.
+ */
 async function findNewest(
   keys: readonly StoredKey[],
   lookUp: Lookup,
 ): Promise<LogRecord> {
   const found: LogRecord[] = [];
   let missing: ProglogError | undefined;
-  let deleted: ProglogError | undefined;
+  const tombstones: Tombstone[] = [];
   for (const { bytes, needsHeader } of keys) {
     try {
       const record = await lookUp(bytes);
@@ -156,20 +159,35 @@ async function findNewest(
       if (!isProglogError(error) || error.details.kind !== "unknown_key") {
         throw error;
       }
-      if ("offset" in error.details) deleted = error;
+      if ("offset" in error.details) tombstones.push(toTombstone(error));
       else missing = error;
     }
   }
-  if (found.length === 0) throw deleted ?? missing;
-  if (found.length > 1 || deleted !== undefined) {
+  const versions = [...found, ...tombstones].sort((a, b) =>
+    b.appendTimeMs - a.appendTimeMs || b.offset - a.offset
+  );
+  const [newest] = versions;
+  if (newest === undefined) throw missing;
+  if (versions.length > 1 && found.length > 0) {
     printNotice(
-      `this key was written with several schemas, which the topic treats as different keys${
-        deleted ? ", and a tombstone has deleted only some" : ""
-      }: this is the newest record`,
+      "error" in newest
+        ? "an older record of this key has another schema, so the topic treats it as a different key and keeps it"
+        : "this key was written with several schemas, which the topic treats as different keys: this is the newest record",
     );
   }
-  found.sort((a, b) => b.appendTimeMs - a.appendTimeMs || b.offset - a.offset);
-  return found[0]!;
+  if ("error" in newest) throw newest.error;
+  return newest;
+}
+
+/** The position of a tombstone, and the error of the lookup that has found it. */
+interface Tombstone extends Pick<LogRecord, "offset" | "appendTimeMs"> {
+  readonly error: ProglogError;
+}
+
+/** Reads a tombstone from an error. Agents before 0.9.0 omit its time, so it counts as oldest. */
+function toTombstone(error: ProglogError): Tombstone {
+  const { offset, append_time_ms: appendTimeMs = 0 } = error.details;
+  return { offset: Number(offset), appendTimeMs: Number(appendTimeMs), error };
 }
 
 function tryDecodeBase64(text: string): Uint8Array | undefined {

@@ -158,7 +158,7 @@ async function getFromLog(
   if (batch === undefined) throw unknownKeyError(catalog, name, undefined);
   const { baseOffset: offset, appendTimeMs } = batch;
   const record = decodeRecord(batch.buffer, batch.recordsStart);
-  if (record.tombstone) throw unknownKeyError(catalog, name, offset);
+  if (record.tombstone) throw unknownKeyError(catalog, name, batch);
   return { record, offset, appendTimeMs };
 }
 
@@ -230,10 +230,10 @@ export function notCompactedError(
 function unknownKeyError(
   catalog: TopicCatalog,
   log: string,
-  tombstoneOffset: number | undefined,
+  tombstone: Pick<RecordBatch, "baseOffset" | "appendTimeMs"> | undefined,
 ): ProglogError {
   const details = { kind: "unknown_key", log } as const;
-  return tombstoneOffset === undefined
+  return tombstone === undefined
     ? new ProglogError(
       "not_found",
       `There is no record with this key in ${describeLog(catalog, log)}`,
@@ -243,7 +243,13 @@ function unknownKeyError(
       "not_found",
       `The key was deleted from ${
         describeLog(catalog, log)
-      } by the tombstone at offset ${tombstoneOffset}`,
-      { details: { ...details, offset: tombstoneOffset } },
+      } by the tombstone at offset ${tombstone.baseOffset}`,
+      {
+        details: {
+          ...details,
+          offset: tombstone.baseOffset,
+          append_time_ms: tombstone.appendTimeMs,
+        },
+      },
     );
 }

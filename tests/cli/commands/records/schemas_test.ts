@@ -538,6 +538,15 @@ Deno.test("get finds a key under any version of its schema", async () => {
 
   await fixture.output("produce -t users -k 42 --tombstone");
   await fixture.failure("get -t users 42");
+  // The two versions encode a key differently, and the tombstone has only one form.
+  await fixture.cluster.client.topic("users").produce([
+    { key: key("eve"), value: order(5, "map") },
+  ]);
+  await fixture.output("produce -t users -k eve --tombstone");
+  assert.match(
+    await fixture.failure("get -t users eve"),
+    /older record[^]*was deleted/,
+  );
   const claim = (name: string) =>
     `{"appends":[{"topic":"users","expectKeys":[{"key":"${name}","absent":true}],"records":[{"key":"${name}","json":${
       orderJson(4, "hat")

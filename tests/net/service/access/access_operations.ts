@@ -21,3 +21,9 @@ export const ACCESS_OPERATIONS: readonly Operation[] = [
   }),
   row(rpc(recover, { subject: "alice", credential }), NO_CLIENT, "leader"),
 ];
+
+/** The routes that depend on a credential instead of a permission. See sessions_test.ts. */
+export const SESSION_ROUTES: readonly string[] = [
+  "/proglog.v1.Access/LogIn",
+  "/proglog.v1.Access/LogOut",
+];

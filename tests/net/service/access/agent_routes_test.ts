@@ -23,7 +23,7 @@ import {
   tlsSecurity,
   withAgent,
 } from "../../../support/agent_in_process.ts";
-import { ACCESS_OPERATIONS } from "./access_operations.ts";
+import { ACCESS_OPERATIONS, SESSION_ROUTES } from "./access_operations.ts";
 import { SECRET } from "./operation.ts";
 import { RPC_OPERATIONS } from "./rpc_operations.ts";
 
@@ -94,7 +94,7 @@ Deno.test("an agent with tokens", async (t) => {
       const rows = [...RPC_OPERATIONS, ...ACCESS_OPERATIONS].map((
         { request },
       ) => request.route)
-        .concat(Object.keys(GRPC_METHODS));
+        .concat(Object.keys(GRPC_METHODS), SESSION_ROUTES);
       assert.deepEqual(new Set(rows), new Set(served));
     });
 

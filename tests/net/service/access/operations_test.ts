@@ -9,7 +9,7 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { SUPPORTED_CONTENT_TYPES } from "../../../../net/gateway/connect/formats.ts";
-import { ACCESS_OPERATIONS } from "./access_operations.ts";
+import { ACCESS_OPERATIONS, SESSION_ROUTES } from "./access_operations.ts";
 import type { AccessCluster, AccessNode, Subject } from "./cluster.ts";
 import { HTTP_OPERATIONS } from "./http_operations.ts";
 import { KAFKA_OPERATIONS } from "./kafka_operations.ts";
@@ -41,12 +41,6 @@ const OPERATIONS = [
   ...KAFKA_OPERATIONS,
 ];
 
-/** The routes that depend on a credential instead of a permission. See sessions_test.ts. */
-const SESSION_ROUTES = new Set([
-  "/proglog.v1.Access/LogIn",
-  "/proglog.v1.Access/LogOut",
-]);
-
 /** One path of each kind of resource that an HTTP adapter serves. */
 const HTTP_PATHS = ["/v1/stream/x", "/v1/stream/x:answer", "/v1/key/x"];
 
@@ -66,7 +60,7 @@ Deno.test("the table of operations has a row for every route", async () => {
   ]);
   await cluster.stop();
   const rows = new Set(OPERATIONS.map(({ request }) => request.route));
-  assert.deepEqual(rows.union(SESSION_ROUTES), routes);
+  assert.deepEqual(rows.union(new Set(SESSION_ROUTES)), routes);
 });
 
 Deno.test("the table of operations covers every adapter and content type", () => {

@@ -62,10 +62,11 @@ Deno.test("getRecord() returns the newest record of a key in any partition of a 
     /no record with this key in partition 1 of topic "users"/,
   );
   await put("users/1");
-  await assert.rejects(get("users"), {
-    message: /deleted from partition 1 of topic "users"/,
-    details: { kind: "unknown_key", log: "users/1", offset: 0 },
-  });
+  const { message, details } = await get("users").catch((error) => error);
+  assert.match(message, /deleted from partition 1 of topic "users"/);
+  const { append_time_ms: timeMs, ...place } = details;
+  assert.deepEqual(place, { kind: "unknown_key", log: "users/1", offset: 0 });
+  assert.ok(timeMs > 0 && timeMs <= cluster.world.time.wallMs());
   await cluster.stop();
 });
 

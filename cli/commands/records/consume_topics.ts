@@ -13,7 +13,7 @@ import {
   warnIfFiltered,
 } from "../../shared/filtered_listing.ts";
 import type { ListingPermission } from "../../shared/listing_permissions.ts";
-import { retryUntilStopped } from "../../shared/outages.ts";
+import { retryAtStartup, retryUntilStopped } from "../../shared/outages.ts";
 import { printNotice } from "../../terminal/output.ts";
 import type { Parsed } from "../../text/units.ts";
 import type { WaitOptions } from "./consume_until.ts";
@@ -77,7 +77,14 @@ export async function* readTopics(options: TopicsRead): Pages {
   const signal = AbortSignal.any([options.signal, stop.signal]);
   const task = { ...options, signal };
   try {
-    const topics = await selectTopics(task);
+    const topics = await retryAtStartup(task.client, () => selectTopics(task), {
+      signal,
+      onWait: task.onWarning,
+      reconnectTimeoutMs: task.followUntilMs === undefined
+        ? 0
+        : task.reconnectTimeoutMs,
+    });
+    if (topics === undefined) return;
     if (task.followUntilMs !== undefined) {
       return yield* followTopics(topics, task, task.followUntilMs);
     }

@@ -124,4 +124,10 @@ export const LOOPS: readonly Loop[] = [{
   output: "target",
   lease: "queue",
   run: (cell) => work(cell, "--exec cat --to out"),
+}, {
+  name: "consume --follow with a prefix",
+  files: ["cli/commands/records/consume_topics.ts"],
+  input: "source",
+  output: "stdout",
+  run: (cell) => cell.command("consume --topic in* --follow", "SIGINT"),
 }];

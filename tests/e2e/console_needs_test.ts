@@ -229,7 +229,7 @@ Deno.test("correctJob() neither loses nor repeats a job if a response is lost", 
     await assert.rejects(correct(), /The job may now be dead/);
     assert.equal(await getState(), "JOB_STATE_DEAD");
     loseResponse("RetryJobs");
-    await assert.rejects(correct(), /Failed to fetch/);
+    await assert.rejects(correct(), /cannot be reached/);
     await assert.rejects(correct(), /it is ready now/);
     await client.produce(["last"], { log: "mail" });
     const runs: string[] = [];

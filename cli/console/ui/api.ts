@@ -35,8 +35,19 @@ interface CallOptions {
   readonly mayRaiseLevel?: boolean;
 }
 
+/** Sends a request to the console server. A network failure is no `CallError`. */
+async function send(path: string, init?: RequestInit): Promise<Response> {
+  try {
+    return await fetch(toUrl(path), init);
+  } catch (error) {
+    // Browsers report every network failure as a TypeError, without its reason.
+    if (!(error instanceof TypeError)) throw error;
+    throw new Error("The console cannot be reached", { cause: error });
+  }
+}
+
 function post(method: string, request: object, options: CallOptions) {
-  return fetch(toUrl(`/${method}`), {
+  return send(`/${method}`, {
     method: "POST",
     body: JSON.stringify(request),
     headers: {
@@ -60,11 +71,11 @@ let leaderCallCount = 0;
 const waitingCalls: (() => void)[] = [];
 
 /** Runs a call that may wait for a leader, as soon as few enough others are running. */
-async function runInTurn(send: () => Promise<Response>): Promise<Response> {
+async function runInTurn(start: () => Promise<Response>): Promise<Response> {
   if (leaderCallCount < LEADER_CALLS_MAX) leaderCallCount += 1;
   else await new Promise<void>((resolve) => waitingCalls.push(resolve));
   try {
-    return await send();
+    return await start();
   } finally {
     const startNext = waitingCalls.shift();
     if (startNext === undefined) leaderCallCount -= 1;
@@ -81,9 +92,9 @@ export async function call<Result>(
   request: object = {},
   options: CallOptions = {},
 ): Promise<Result> {
-  const send = () => post(method, request, options);
+  const start = () => post(method, request, options);
   const needsLeader = options.node === undefined && method !== GET_SERVERS;
-  const response = await (needsLeader ? runInTurn(send) : send());
+  const response = await (needsLeader ? runInTurn(start) : start());
   if (response.ok) return await response.json();
   const error = await readError(response);
   const raise = LEVEL_RAISE_PATTERN.exec(error.message)?.[1];
@@ -123,7 +134,7 @@ const UNKNOWN_CALL_PATTERN =
 export const OLDER_AGENT_MESSAGE =
   "Cannot show this page: a node runs an older version than the console. Upgrade all nodes.";
 
-async function readError(response: Response): Promise<CallError> {
+async function readError(response: Response): Promise<Error> {
   if (response.status === 401) await checkSession();
   const text = await response.text();
   try {
@@ -142,12 +153,12 @@ async function readError(response: Response): Promise<CallError> {
 }
 
 /** Converts a response that is no error of a call, such as the page of a proxy. */
-function toHttpError({ status }: Response, text: string): CallError {
+function toHttpError({ status }: Response, text: string): Error {
   const isOutage = status >= 502 && status <= 504;
   const message = text === "" || text.startsWith("<")
     ? `The proxy in front of the console has responded with status ${status}`
     : text;
-  return new CallError(isOutage ? "unavailable" : "unknown", message);
+  return isOutage ? new Error(message) : new CallError("unknown", message);
 }
 
 /** Yields the batches of a ConsumeStream call until it ends or is aborted. */
@@ -247,7 +258,7 @@ export function isDenied(error: unknown): boolean {
 export async function fetchReport<Result>(
   path: "/explain" | "/findings",
 ): Promise<Result> {
-  const response = await fetch(toUrl(path));
+  const response = await send(path);
   if (response.ok) return await response.json();
   throw await readError(response);
 }

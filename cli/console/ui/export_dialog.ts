@@ -1,6 +1,7 @@
 /** The dialog that exports the results of a record search as a file of JSON lines. */
 import type { ComponentChild } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import type { ReadOptions } from "./api.ts";
 import { RecordExport } from "./record_export.ts";
 import { type Query, toStartFields } from "./record_reader.ts";
 import { readRows, type RecordSource } from "./record_source.ts";
@@ -28,14 +29,20 @@ export function ExportDialog(props: Props): ComponentChild {
   const stop = () => controller.abort(new Error("you stopped it."));
   useEffect(() => {
     dialog.current?.showModal();
-    const timer = setInterval(
-      () => setProgress(result.summary),
-      PROGRESS_INTERVAL_MS,
+    let interruptedAtCount: number | undefined;
+    const onReconnect = () => interruptedAtCount = result.scannedCount;
+    const timer = setInterval(() => {
+      const isWaiting = interruptedAtCount === result.scannedCount;
+      setProgress(
+        result.summary + (isWaiting ? ". Connection lost. Reconnecting…" : ""),
+      );
+    }, PROGRESS_INTERVAL_MS);
+    collect(result, props, { signal: controller.signal, onReconnect }).then(
+      () => {
+        clearInterval(timer);
+        setDone(true);
+      },
     );
-    collect(result, props, controller.signal).then(() => {
-      clearInterval(timer);
-      setDone(true);
-    });
     return stop;
   }, []);
   const handleSubmit = (event: Event) => {
@@ -73,15 +80,13 @@ export function ExportDialog(props: Props): ComponentChild {
 function collect(
   result: RecordExport,
   { source, query: { start, filter, decodes }, rows }: Props,
-  signal: AbortSignal,
+  options: ReadOptions,
 ): Promise<void> {
   if (start.kind === "newest") return result.collect([rows.toReversed()]);
   const range = { ...toStartFields(start), atEnd: "AT_END_STOP" } as const;
   const batches = readRows(source, range, {
-    signal,
+    ...options,
     decodes,
-    // The page's header reports an outage, and the user can stop the export.
-    onReconnect: () => {},
     onOmit: (reason, count) => result.omit(reason, count),
   });
   return result.collect(batches, filter);

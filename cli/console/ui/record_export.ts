@@ -1,7 +1,8 @@
 /** Collects records as JSON lines in memory, up to a limit, and reports what it omits. */
 import { errorMessage, formatBytes, pluralize } from "./format.ts";
 import type { Omission } from "./record_source.ts";
-import { type Filter, FilterRun, type Row } from "./rows.ts";
+import { type Filter, FilterRun } from "./row_filter.ts";
+import type { Row } from "./rows.ts";
 
 /** The maximum size of an export. */
 export interface ExportLimits {
@@ -17,6 +18,8 @@ export class RecordExport {
   readonly lines: Uint8Array<ArrayBuffer>[] = [];
   /** The offset after the last scanned record, by partition. A log has the key undefined. */
   readonly nextOffsets: Map<number | undefined, number> = new Map();
+  /** The number of records read, including those that the filter excluded. */
+  scannedCount = 0;
   readonly #limits: ExportLimits;
   readonly #omitted: Record<Omission, number> = { withheld: 0, deleted: 0 };
   #sizeBytes = 0;
@@ -66,6 +69,7 @@ export class RecordExport {
       for await (const rows of batches) {
         for (const row of rows) {
           if (this.#filterRun.matches(row) && !this.#add(row)) return;
+          this.scannedCount += 1;
           this.nextOffsets.set(row.partition, row.offset + 1);
         }
       }

@@ -8,7 +8,8 @@ import {
   readRows,
   type RecordSource,
 } from "./record_source.ts";
-import { type Filter, FilterRun, type Row } from "./rows.ts";
+import { type Filter, FilterRun } from "./row_filter.ts";
+import type { Row } from "./rows.ts";
 import { errorMessage } from "./format.ts";
 
 /** Maximum number of rows shown while following a log. */

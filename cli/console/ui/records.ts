@@ -19,13 +19,8 @@ import { type Query, type ReadProgress, useRecords } from "./record_reader.ts";
 import { RecordList } from "./record_list.ts";
 import type { RecordSource } from "./record_source.ts";
 import { ResendDialog } from "./resend_dialog.ts";
-import {
-  createFilter,
-  type Filter,
-  FILTER_VARIABLES,
-  type Row,
-  type ValueFormat,
-} from "./rows.ts";
+import { createFilter, type Filter, FILTER_VARIABLES } from "./row_filter.ts";
+import type { Row, ValueFormat } from "./rows.ts";
 import { hasRegistry } from "./schema_api.ts";
 import { getInputValue, html, renderRegistryHint } from "./view.ts";
 

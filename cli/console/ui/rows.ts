@@ -1,4 +1,4 @@
-/** Decodes, formats and filters records for display. */
+/** Decodes and formats records for display. */
 import {
   EMPTY_KEY_FLAG,
   fromTimeFields,
@@ -9,7 +9,7 @@ import {
 import type { DecodeResult, FieldRole } from "../../schemas/types.ts";
 import type { EncodedField } from "../../shared/schema_messages.ts";
 import { encodeBase64, recordToJson } from "../../text/record_to_json.ts";
-import { errorMessage, formatTime, pluralize } from "./format.ts";
+import { formatTime } from "./format.ts";
 import type { Batch, WireRecord } from "./messages.ts";
 
 /**
@@ -17,9 +17,6 @@ import type { Batch, WireRecord } from "./messages.ts";
  * content. Only "text" and "hex" show color codes.
  */
 export type ValueFormat = "auto" | "json" | "text" | "hex";
-
-/** A predicate that reports whether a record should be shown. It may throw. */
-export type Filter = (row: Row) => boolean;
 
 /** The results of decoding the key and the value of a record with their schemas. */
 export type Decoded = {
@@ -74,9 +71,13 @@ export class Row {
     return this.#record.key !== "";
   }
 
+  /** The key as text. A decoded key is JSON, except that a string has no quotes. */
   get key(): string {
-    return this.#getJson("key") ??
-      utf8Decoder.decode(decodeBase64(this.#record.key));
+    const json = this.#getJson("key");
+    if (json === undefined) {
+      return utf8Decoder.decode(decodeBase64(this.#record.key));
+    }
+    return json.startsWith('"') ? JSON.parse(json) : json;
   }
 
   /** The key for display, which distinguishes an empty key from none. */
@@ -267,72 +268,6 @@ export function toRows(batch: Batch): Row[] {
   );
 }
 
-/** The variables of a JavaScript filter, for messages. */
-export const FILTER_VARIABLES = "json, text, key, headers and record";
-
-/**
- * Creates a filter. `search` must occur in the key, the value or a header, ignoring
- * case. `code` is a JavaScript expression or function. Throws a `SyntaxError` if
- * `code` cannot be parsed.
- */
-export function createFilter(
-  { search, code }: { readonly search: string; readonly code: string },
-): Filter {
-  const needle = search.toLowerCase();
-  const predicate = code.trim() === "" ? undefined : new Function(
-    "variables",
-    `"use strict"; const { record, json, text, key, headers } = variables;
-    const found = (${code});
-    return typeof found === "function" ? found(variables) : found;`,
-  );
-  return (row) => {
-    const { text, key, headers } = row;
-    const isFound = [key, stripColors(text), ...headers.flat()].some((part) =>
-      part.toLowerCase().includes(needle)
-    );
-    if (!isFound || predicate === undefined) return isFound;
-    return Boolean(predicate({
-      record: row,
-      json: tryParseJson(text) ?? {},
-      text,
-      key,
-      headers: Object.fromEntries(headers),
-    }));
-  };
-}
-
-/**
- * Applies a filter to the rows of one read, and counts its failures. A failure does not
- * end the read, because a filter may throw only for records that lack a field.
- */
-export class FilterRun {
-  readonly #filter: Filter | undefined;
-  #failureCount = 0;
-  #firstReason: string | undefined;
-
-  constructor(filter: Filter | undefined) {
-    this.#filter = filter;
-  }
-
-  /** A description of the failures so far, or undefined if there were none. */
-  get failure(): string | undefined {
-    if (this.#firstReason === undefined) return undefined;
-    const records = pluralize(this.#failureCount, "record");
-    return `The filter failed on ${records}: ${this.#firstReason}. Available variables: ${FILTER_VARIABLES}.`;
-  }
-
-  /** Reports whether a row matches. It does not if the filter throws. */
-  matches(row: Row): boolean {
-    try {
-      return this.#filter?.(row) ?? true;
-    } catch (error) {
-      this.#failureCount += 1;
-      this.#firstReason ??= errorMessage(error);
-      return false;
-    }
-  }
-}
-
 /**
  * Limits on pretty-printing, whose output grows quadratically with nesting
  * depth.
@@ -416,7 +351,8 @@ function formatLabel(base64: string): string {
   return isText(bytes) ? utf8Decoder.decode(bytes) : formatHexLine(bytes);
 }
 
-function stripColors(text: string): string {
+/** Removes the ANSI sequences that color a text. */
+export function stripColors(text: string): string {
   return text.replace(COLOR_PATTERN, "");
 }
 

@@ -137,7 +137,7 @@ async function requestSession(
   } catch (_) {
     // A proxy's error is a page of HTML.
     const isReadable = text !== "" && !text.trimStart().startsWith("<");
-    const message = isReadable ? text.trim() : "The console does not respond";
+    const message = isReadable ? text.trim() : "The console cannot be reached";
     return { kind: "failed", message };
   }
 }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import {
   call,
   GET_SERVERS,
+  isTransient,
   streamWithResume,
 } from "../../../cli/console/ui/api.ts";
 import { replace } from "../support/proglog.ts";
@@ -58,11 +59,9 @@ Deno.test("call() reports a proxy's page for a stopped console as transient", as
     () => Promise.resolve(new Response(page, { status: 502 })),
   );
   try {
-    await assert.rejects(call("List"), {
-      code: "unavailable",
-      message:
-        "The proxy in front of the console has responded with status 502",
-    });
+    const error = await call("List").catch((error) => error);
+    assert.match(error.message, /^The proxy .* with status 502$/);
+    assert.ok(isTransient(error));
   } finally {
     undo();
   }

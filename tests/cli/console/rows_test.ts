@@ -1,10 +1,7 @@
 /** Tests the formatting and filtering of records in the console. */
 import assert from "node:assert/strict";
-import {
-  createFilter,
-  FilterRun,
-  toRows,
-} from "../../../cli/console/ui/rows.ts";
+import { createFilter, FilterRun } from "../../../cli/console/ui/row_filter.ts";
+import { encodeText, Row, toRows } from "../../../cli/console/ui/rows.ts";
 import { fc } from "../../support/property.ts";
 
 function formatValue(text: string): string {
@@ -102,5 +99,51 @@ Deno.test("FilterRun continues after an exception, and says why the filter faile
   assert.match(
     run.failure,
     /failed on 2 records: .*'id'.* variables: json, text, key, headers/,
+  );
+});
+
+/** Returns a row with a value, and with a key that a schema has decoded to `keyJson`. */
+function createRow(text: string, keyJson = "0") {
+  const record = { value: encodeText(text), key: "AA==", headers: [] };
+  const key = { kind: "decoded", json: keyJson };
+  return new Row(record, { offset: 0, appendTimeMs: 0 }, { key });
+}
+
+Deno.test("createFilter() finds the content of JSON strings, and text as it is displayed", () => {
+  const row = createRow(
+    String.raw`{"path":"C:\\temp \"q\"", "n": "Zo\u00eb","list":[1,2]}`,
+  );
+  const finds = (search) => createFilter({ search, code: "" })(row);
+  for (
+    const search of [
+      "C:\\temp",
+      '"q"',
+      "ZOË",
+      " Zoë ",
+      '"n":"Zoë"',
+      row.fullText("auto"),
+    ]
+  ) {
+    assert.ok(finds(search), search);
+  }
+  for (const search of ["Zoe", "1, 2", "temp q"]) {
+    assert.ok(!finds(search), search);
+  }
+});
+
+Deno.test("createFilter() rounds no integer, and unquotes a decoded string key", () => {
+  const row = createRow(
+    '{"id":202201180000000014,"n":1234567890123456,"x":1e30}',
+    '"k1"',
+  );
+  const matches = (code) => createFilter({ search: "", code })(row);
+  assert.ok(
+    matches(
+      'json.id === "202201180000000014" && json.id == 202201180000000014n',
+    ),
+  );
+  assert.throws(() => matches("json.id === 202201180000000000"), /rounded/);
+  assert.ok(
+    matches('json.n === 1234567890123456 && json.x === 1e30 && key === "k1"'),
   );
 });

@@ -1,7 +1,8 @@
 /** Tests the console's schema routes, and the page's use of them. */
 import assert from "node:assert/strict";
 import { createSchemaRoutes } from "../../../cli/console/schema_routes.ts";
-import { createFilter, Row } from "../../../cli/console/ui/rows.ts";
+import { createFilter } from "../../../cli/console/ui/row_filter.ts";
+import { Row } from "../../../cli/console/ui/rows.ts";
 import type { Schemas } from "../../../cli/schemas/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
 

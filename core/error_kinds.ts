@@ -139,6 +139,7 @@ export type ErrorKind =
   | "restore_topic"
   | "restored_log"
   | "rotation"
+  | "schema_registry"
   | "second_agent"
   | "server_certificate"
   | "server_untrusted"

@@ -91,7 +91,10 @@ export class RegistryHttp {
   error(code: ErrorCode, reason: string): ProglogError {
     const name = this.#url.origin + this.#basePath;
     const message = `Cannot read from the schema registry ${name}: ${reason}`;
-    return new ProglogError(code, message, { outcome: "not_done" });
+    return new ProglogError(code, message, {
+      details: { kind: "schema_registry" },
+      outcome: "not_done",
+    });
   }
 
   /** Ends the requests in flight, and refuses further ones. */

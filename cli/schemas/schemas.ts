@@ -1,4 +1,5 @@
 /** Decodes and encodes keys and values with the schemas of a registry. */
+import { isUtf8 } from "node:buffer";
 import { concatBytes } from "../../core/bytes/bytes.ts";
 import type { Clock } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
@@ -72,7 +73,14 @@ function decodeFrame(
   } catch (error) {
     if (!isProglogError(error, "invalid_argument")) throw error;
     const reason = `the data does not fit schema ${id}: ${error.message}`;
-    return { kind: "undecodable", reason };
+    return {
+      kind: "undecodable",
+      reason,
+      // The Protobuf message is unknown, and an encoder would select the first one.
+      ...format !== "PROTOBUF" && { schema: { id } },
+      ...format === "JSON" && isUtf8(payload) &&
+        { text: new TextDecoder().decode(payload) },
+    };
   }
 }
 

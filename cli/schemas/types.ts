@@ -48,7 +48,14 @@ export type DecodeResult =
     readonly schema: SchemaIdentity;
   }
   /** The field seems to name a schema, but the schema or the data is missing or invalid. */
-  | { readonly kind: "undecodable"; readonly reason: string };
+  | {
+    readonly kind: "undecodable";
+    readonly reason: string;
+    /** The schema, if only the data is invalid. */
+    readonly schema?: SchemaIdentity;
+    /** The text of data that should have fit a JSON Schema. */
+    readonly text?: string;
+  };
 
 /** Selects a registered schema. `message` defaults to the first Protobuf message. */
 export type SchemaSelector =

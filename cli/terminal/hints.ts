@@ -76,7 +76,10 @@ export function findHint(error: ProglogError, commandName = ""): string {
   if (error.code === "corrupt" && "pack" in error.details) {
     return "`proglog backup status` shows the damaged packs, and what to do";
   }
-  if (error.code === "permission_denied") {
+  if (
+    error.code === "permission_denied" &&
+    error.details.kind !== "schema_registry"
+  ) {
     const hint = findAccessHint(error);
     if (hint !== undefined) return hint;
   }
@@ -265,6 +268,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   join_route: "Check the names in --join and the network, or set --bind-addr",
   kafka_source: "",
   "kafka_source unavailable": "Check the brokers, and their address in --from",
+  schema_registry:
+    "Check the registry, its login and its CA; with --schema-registry none, the command uses the stored bytes",
   console_address:
     "Choose another address with --console-addr or PROGLOG_CONSOLE_ADDR",
   foreign_address:

@@ -156,7 +156,9 @@ async function readError(response: Response): Promise<Error> {
 function toHttpError({ status }: Response, text: string): Error {
   const isOutage = status >= 502 && status <= 504;
   const message = text === "" || text.startsWith("<")
-    ? `The proxy in front of the console has responded with status ${status}`
+    ? `The proxy in front of the console has responded with status ${status}${
+      status === 413 ? ": it must accept requests of 16 MiB" : ""
+    }`
     : text;
   return isOutage ? new Error(message) : new CallError("unknown", message);
 }

@@ -36,17 +36,25 @@ export async function loadDraft(queue: QueueName, job: Job): Promise<Draft> {
     new Error(`Cannot edit the value: ${reason}`);
   if (row === undefined) throw fail("it is no longer stored");
   const result = row.decoded.value;
-  if (result?.kind === "undecodable") throw fail(result.reason);
-  if (result?.kind === "decoded") {
+  if (result?.kind === "undecodable" && result.schema === undefined) {
+    throw fail(
+      `${result.reason}. To replace it, run proglog queues retry --value`,
+    );
+  }
+  if (result?.kind !== "plain" && result?.schema !== undefined) {
     const { schema } = result;
+    // Data that breaks its schema is a common reason for a correction.
+    const isReadable = result.kind === "decoded" || result.text !== undefined;
     // A retry keeps the headers, and a numeric ID would then be stored twice.
     if (typeof schema.id === "number" && row.hasSchemaHeader("value")) {
       throw fail("a header has the numeric ID of its schema");
     }
     const topic = job.log || queue.log;
     return {
-      text: row.fullText("auto"),
-      schemaLabel: row.describeSchema("value"),
+      text: isReadable ? row.fullText("auto") : "",
+      schemaLabel: result.kind === "decoded"
+        ? row.describeSchema("value")
+        : `schema ${schema.id}. Until now, ${result.reason}`,
       encode: (json) => encodeJson({ topic, role: "value", json, schema }),
     };
   }

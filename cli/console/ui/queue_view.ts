@@ -43,6 +43,9 @@ import {
   pluralize,
 } from "./format.ts";
 
+const LOWER_BOUND_HINT =
+  "A lower bound: the leader has not counted all open jobs yet";
+
 const POLL_INTERVAL_MS = 3_000;
 /** The interval is long because agents audit each denied call. */
 const PARTITION_POLL_INTERVAL_MS = 30_000;
@@ -287,7 +290,9 @@ function Toolbar({ queue, tab, onRequest }: Props) {
         <a href=${formatQueueLink(queue, id)} aria-current=${id === tab
           ? "page"
           : undefined}>
-          <strong class=${jobCount > 0
+          <strong title=${formatJobCount(queue, id).endsWith("+")
+            ? LOWER_BOUND_HINT
+            : undefined} class=${jobCount > 0
             ? { failed: "warn", dead: "bad" }[id as string]
             : ""}>${formatJobCount(queue, id)}</strong>
           ${" "}${label}</a>

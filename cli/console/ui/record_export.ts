@@ -23,6 +23,8 @@ export class RecordExport {
   readonly #limits: ExportLimits;
   readonly #omitted: Record<Omission, number> = { withheld: 0, deleted: 0 };
   #sizeBytes = 0;
+  /** The number of records that did not decode, and that the filter excluded. */
+  #unsearchedCount = 0;
   #filterRun: FilterRun | undefined;
   #stopReason = "";
 
@@ -49,6 +51,10 @@ export class RecordExport {
       `A trim or retention deleted up to ${
         pluralize(deleted, "record")
       } during the export.`,
+      this.#unsearchedCount > 0 &&
+      `The search saw only the bytes of ${
+        pluralize(this.#unsearchedCount, "record")
+      } that did not decode.`,
       this.#filterRun?.failure,
     ].filter((warning) => typeof warning === "string");
   }
@@ -68,7 +74,9 @@ export class RecordExport {
     try {
       for await (const rows of batches) {
         for (const row of rows) {
-          if (this.#filterRun.matches(row) && !this.#add(row)) return;
+          const matches = this.#filterRun.matches(row);
+          if (matches && !this.#add(row)) return;
+          if (!matches && row.isUndecodable) this.#unsearchedCount += 1;
           this.scannedCount += 1;
           this.nextOffsets.set(row.partition, row.offset + 1);
         }

@@ -77,7 +77,8 @@ export class Row {
     if (json === undefined) {
       return utf8Decoder.decode(decodeBase64(this.#record.key));
     }
-    return json.startsWith('"') ? JSON.parse(json) : json;
+    const value = tryParseJson(json);
+    return typeof value === "string" ? value : json;
   }
 
   /** The key for display, which distinguishes an empty key from none. */
@@ -108,10 +109,11 @@ export class Row {
     return new TextDecoder("utf-8", { ignoreBOM: true }).decode(this.#value);
   }
 
-  /** Whether the key or the value names a schema, but has failed to decode. */
+  /** Whether the key or the value names a schema, but cannot be read as text. */
   get isUndecodable(): boolean {
-    const { key, value } = this.decoded;
-    return key?.kind === "undecodable" || value?.kind === "undecodable";
+    return Object.values(this.decoded).some((result) =>
+      result?.kind === "undecodable" && result.text === undefined
+    );
   }
 
   /** Reports whether a header names the schema of the key or the value. */
@@ -241,8 +243,10 @@ export class Row {
     return this.#getJson("value") === undefined && !isText(this.#value);
   }
 
+  /** Returns the decoded JSON, or the text of a field that breaks its JSON Schema. */
   #getJson(role: FieldRole): string | undefined {
     const result = this.decoded[role];
+    if (result?.kind === "undecodable") return result.text;
     return result?.kind === "decoded" ? result.json : undefined;
   }
 

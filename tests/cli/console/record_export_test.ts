@@ -39,3 +39,14 @@ Deno.test("RecordExport keeps the matches before a failure, and reports every om
   assert.equal(result.nextOffsets.get(undefined), 3);
   assert.match(result.warnings.join(), /The log was deleted.*up to 4 records/);
 });
+
+Deno.test("RecordExport warns that a search could not read undecodable records", async () => {
+  const record = { value: "AAAAAAk=", key: "", timestampMs: "0", headers: [] };
+  const value = { kind: "undecodable", reason: "no such schema" };
+  const result = new RecordExport();
+  await result.collect(
+    [[new Row(record, { offset: 0 }, { value })]],
+    () => false,
+  );
+  assert.match(result.warnings.join(), /only the bytes of 1 record/);
+});

@@ -16,6 +16,7 @@ import type {
   RecordField,
   RegistryOptions,
 } from "../../../cli/schemas/types.ts";
+import { findHint } from "../../../cli/terminal/hints.ts";
 import {
   FakeRegistry,
   type FakeRegistryOptions,
@@ -395,4 +396,23 @@ Deno.test("decode() continues after a GUID that the registry cannot look up", as
     headers: [{ name: "__value_schema_id", value: guid }],
   });
   assert.match(show(result), /does not support GUIDs/);
+});
+
+Deno.test("decode() returns the schema and the text of a value that breaks a JSON Schema", async () => {
+  await using test = setUp();
+  const { id } = test.registry.register("names", '{"maxLength":1}', {
+    format: "JSON",
+  });
+  const bytes = frame(id, [...new TextEncoder().encode('"long"')]);
+  const { kind, schema, text } = await test.schemas.decode(value(bytes));
+  assert.deepEqual([kind, schema, text], ["undecodable", { id }, '"long"']);
+});
+
+Deno.test("the hint for a failed registry does not blame the cluster", async () => {
+  await using test = setUp();
+  for (const status of [401, 403, 503]) {
+    test.registry.failure = () => new Response("", { status });
+    const error = await test.read(1).catch((error) => error);
+    assert.match(findHint(error, "consume"), /^Check the registry/);
+  }
 });

@@ -126,8 +126,10 @@ class Decoder {
     return byte === 1 ? "true" : "false";
   }
 
-  #readBinary({ sizeBytes, logical }: BinaryType): string {
-    const bytes = this.#reader.readBytes(sizeBytes);
+  #readBinary({ sizeBytes, isWholePayload, logical }: BinaryType): string {
+    const bytes = this.#reader.readBytes(
+      isWholePayload ? this.#reader.remainingBytes : sizeBytes,
+    );
     switch (logical?.kind) {
       case undefined:
         return `"${bytes.toBase64()}"`;

@@ -113,6 +113,7 @@ class Encoder {
 
   #writeBinary(value: JsonValue, type: BinaryType): void {
     const bytes = this.#parseBinary(value, type);
+    if (type.isWholePayload) return this.#writer.writeFixed(bytes);
     if (type.sizeBytes === undefined) return this.#writer.writeBytes(bytes);
     if (bytes.length !== type.sizeBytes) {
       this.#cursor.fail(

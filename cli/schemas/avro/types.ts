@@ -30,6 +30,8 @@ export interface TimeType {
 export interface BinaryType {
   readonly kind: "binary";
   readonly sizeBytes: number | undefined;
+  /** Whether the bytes fill the payload, and no length precedes them. */
+  readonly isWholePayload?: boolean;
   readonly logical:
     | DecimalType
     | { readonly kind: "uuid" | "duration" }

@@ -279,7 +279,7 @@ function createPrinter(
     format: selectFormat(command.opts()),
     // A transform counts its commits, because it may render a record twice.
     countMax: to === undefined ? count ?? Infinity : Infinity,
-    key: key === undefined ? undefined : new KeyFilter(key),
+    key: key === undefined ? undefined : new KeyFilter(key, schemas),
     topic: topic ?? log,
     decoder: schemas && new RecordDecoder(schemas),
     hint: exec === undefined ? new RegistryHint(command) : undefined,

@@ -1,31 +1,85 @@
 /** The filter of `consume --key`, which matches stored bytes and decoded keys. */
 import { equalBytes } from "../../../core/bytes/bytes.ts";
-import type { DecodeResult } from "../../schemas/types.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import type {
+  DecodeResult,
+  SchemaIdentity,
+  Schemas,
+} from "../../schemas/types.ts";
+import { encodeKey } from "./record_encoder.ts";
 import { parseExactJson } from "./record_json.ts";
+
+/** Maximum number of schemas for which the form of the key is cached. */
+const FORMS_MAX = 1_000;
 
 /** A key as the user typed it. */
 export class KeyFilter {
+  readonly #text: string;
+  readonly #schemas: Schemas | undefined;
   readonly #bytes: Uint8Array;
   /** The text as a JSON string, so that a string key needs no quotes. */
   readonly #quoted: string;
   /** The canonical form of the text, if it is JSON. */
   readonly #canonical: string | undefined;
+  /** The canonical form of the key in each schema, or undefined if it does not fit. */
+  readonly #forms = new Map<string, string | undefined>();
 
-  constructor(text: string) {
+  constructor(text: string, schemas?: Schemas) {
+    this.#text = text;
+    this.#schemas = schemas;
     this.#bytes = new TextEncoder().encode(text);
     this.#quoted = JSON.stringify(text);
     this.#canonical = toCanonicalJson(text);
   }
 
+  /**
+   * Learns how the schema of a decoded key represents the text, with its defaults and
+   * notations. It returns a promise if `matches` must wait for that.
+   */
+  prepare(decoded: DecodeResult | undefined): Promise<void> | undefined {
+    if (decoded?.kind !== "decoded" || this.#schemas === undefined) return;
+    const name = toName(decoded.schema);
+    if (this.#forms.has(name)) return;
+    if (this.#forms.size >= FORMS_MAX) this.#forms.clear();
+    return normalize(this.#text, this.#schemas, decoded.schema)
+      .then((form) => void this.#forms.set(name, form));
+  }
+
   /** Reports whether a key matches. White space and the order of fields do not matter. */
   matches(stored: Uint8Array, decoded?: DecodeResult): boolean {
     if (decoded?.kind !== "decoded") return equalBytes(stored, this.#bytes);
-    const { json } = decoded;
-    if (json === this.#quoted || json === this.#canonical) return true;
+    const { json, schema } = decoded;
+    const form = this.#forms.get(toName(schema)) ?? this.#canonical;
+    if (json === this.#quoted || json === form) return true;
     // A text that is shorter than the canonical form is a different value.
-    return this.#canonical !== undefined &&
-      json.length >= this.#canonical.length &&
-      toCanonicalJson(json) === this.#canonical;
+    return form !== undefined && json.length >= form.length &&
+      toCanonicalJson(json) === form;
+  }
+}
+
+function toName({ id, message = "" }: SchemaIdentity): string {
+  return `${id} ${message}`;
+}
+
+/** Returns a key as it reads after `produce` has stored it, or undefined if it does not fit. */
+async function normalize(
+  text: string,
+  schemas: Schemas,
+  schema: SchemaIdentity,
+): Promise<string | undefined> {
+  try {
+    const encoder = await schemas.findEncoder(schema);
+    if (encoder === undefined) return undefined;
+    const header = encoder.createHeader("key");
+    const result = await schemas.decode({
+      role: "key",
+      bytes: encodeKey(encoder, text),
+      headers: header === undefined ? [] : [header],
+    });
+    return result.kind === "decoded" ? toCanonicalJson(result.json) : undefined;
+  } catch (error) {
+    if (!isProglogError(error, "invalid_argument")) throw error;
+    return undefined;
   }
 }
 

@@ -68,7 +68,7 @@ export class RecordEncoder {
   }
 
   /**
-   * Fetches the schemas of a topic, and prints a notice about those that apply by default.
+   * Fetches the schemas of a topic, and prints a notice about what applies by default.
    * Throws `not_found` if the registry lacks a schema that an option selects.
    */
   static async open(
@@ -88,6 +88,12 @@ export class RecordEncoder {
       })`;
     });
     if (defaults.length > 0) printNotice(`encoding ${defaults.join(" and ")}`);
+    const { encoder, isChosen, label } = plans.value;
+    if (schemas !== undefined && encoder === undefined && !isChosen) {
+      printNotice(
+        `the registry has no ${label}, so values that name no schema are stored as they are`,
+      );
+    }
     return new RecordEncoder(schemas, plans);
   }
 

@@ -17,6 +17,8 @@ export interface FormattableRecord {
   readonly appendTimeMs: number;
   readonly key: Uint8Array;
   readonly value: Uint8Array;
+  /** The size of the stored value, if `value` may be its decoded form. */
+  readonly storedBytes?: number;
   readonly headers: () => readonly RecordHeader[];
   /** Whether the record is a tombstone without a value. */
   readonly isTombstone?: boolean;
@@ -44,8 +46,8 @@ const FIELDS: Readonly<Record<string, FieldRenderer>> = {
   k: ({ key }) => key,
   v: ({ value }) => value,
   s: ({ value }) => value,
-  S: textField(({ value, isTombstone }) =>
-    `${isTombstone ? -1 : value.length}`
+  S: textField(({ value, storedBytes = value.length, isTombstone }) =>
+    `${isTombstone ? -1 : storedBytes}`
   ),
   h: textField(({ headers }) =>
     headers().map(({ name, value }) => `${name}=${decodeUtf8(value)}`).join(

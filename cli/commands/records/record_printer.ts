@@ -146,8 +146,10 @@ export class Printer {
   async selectsFirst(batch: PrintableBatch): Promise<boolean> {
     const cursor = new RecordCursor(batch.records);
     if (this.isFinishedAt(batch) || !cursor.next()) return false;
-    return this.#matchesMetadata(cursor, batch) &&
-      this.#matchesKey(cursor, await this.#decodeKey(cursor));
+    if (!this.#matchesMetadata(cursor, batch)) return false;
+    const decodedKey = await this.#decodeKey(cursor);
+    await this.#key?.prepare(decodedKey);
+    return this.#matchesKey(cursor, decodedKey);
   }
 
   /** Prints a batch. Resolves to true once the count or time limit is reached. */
@@ -191,6 +193,8 @@ export class Printer {
         if (!this.#matchesMetadata(cursor, batch)) continue;
         let decodedKey = this.#decodeKey(cursor);
         if (decodedKey instanceof Promise) decodedKey = await decodedKey;
+        const preparing = this.#key?.prepare(decodedKey);
+        if (preparing !== undefined) await preparing;
         if (!this.#matchesKey(cursor, decodedKey)) continue;
         let decodedValue = this.#decodeValue(cursor, batch);
         if (decodedValue instanceof Promise) decodedValue = await decodedValue;
@@ -275,6 +279,7 @@ export class Printer {
       appendTimeMs,
       key: toDisplayBytes(readKey(cursor), decodedKey),
       value: toDisplayBytes(readValue(cursor), decodedValue),
+      storedBytes: cursor.valueEnd - cursor.valueStart,
       headers: () => cursor.headers(),
       isTombstone,
     });

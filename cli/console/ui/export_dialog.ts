@@ -117,7 +117,7 @@ function renderResult(
   ).join(", ");
   const others = nextOffsets.has(undefined)
     ? ""
-    : " It has no records of other partitions.";
+    : " It has no records of any partition that is not named.";
   const end = `The file ends before offset ${offsets}.${others}`;
   return html`
     ${total}

@@ -15,7 +15,7 @@ import { call } from "./api.ts";
 import { type Decision, DecisionCache } from "./decision_cache.ts";
 import type { Need } from "./needs.ts";
 import { getSubject } from "./session.ts";
-import { html, isReadOnly, renderInlineCode } from "./view.ts";
+import { html, isReadOnly, Loading, renderInlineCode } from "./view.ts";
 
 const REFRESH_INTERVAL_MS = 3_000;
 
@@ -109,7 +109,7 @@ export function Readable({ needs, noun, children }: ReadableProps) {
   const { kind, note } = useVerdict(needs);
   if (kind === "allowed") return children;
   return kind === "pending"
-    ? html`<p class="quiet" role="status">Loading…</p>`
+    ? html`<${Loading} />`
     : renderDenial(`You cannot see ${noun}.`, note);
 }
 

@@ -1,12 +1,14 @@
 /** The dialog that appends a record to a log or a topic. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import { TOMBSTONE_FLAG } from "../../../core/log/record/record.ts";
-import { call } from "./api.ts";
+import { call, isTransient } from "./api.ts";
 import { errorMessage, formatCount } from "./format.ts";
 import type { TopicAppend } from "./messages.ts";
 import type { RecordSource } from "./record_source.ts";
 import { useSchemaChoice } from "./schema_choice.ts";
 import { getInputValue, html } from "./view.ts";
+
+const DOUBLE_CLICK_MS = 500;
 
 interface Props extends RecordSource {
   /** Whether the log requires keys, and the form offers tombstones. */
@@ -25,6 +27,7 @@ export function ProduceDialog(props: Props) {
   const [isTombstone, setIsTombstone] = useState(false);
   const [status, setStatus] = useState({ kind: "good", text: "" });
   const [isBusy, setBusy] = useState(false);
+  const appendedMs = useRef(-Infinity);
   const keySchema = useSchemaChoice({ topic, role: "key" });
   const valueSchema = useSchemaChoice({ topic, role: "value" });
   const canAppend = !isBusy && (key === "" || keySchema.isMade) &&
@@ -33,6 +36,10 @@ export function ProduceDialog(props: Props) {
   const handleSubmit = async (event: Event) => {
     event.preventDefault();
     if (!canAppend) return;
+    // The second click of a double click would append the emptied field.
+    if (
+      value === "" && performance.now() - appendedMs.current < DOUBLE_CLICK_MS
+    ) return;
     setBusy(true);
     try {
       // The cluster chooses the partition from the encoded key, as Kafka's producers do.
@@ -45,6 +52,7 @@ export function ProduceDialog(props: Props) {
       const text = await appendRecord(props, record);
       setStatus({ kind: "good", text });
       setValue("");
+      appendedMs.current = performance.now();
     } catch (error) {
       setStatus({ kind: "bad", text: errorMessage(error) });
     }
@@ -90,12 +98,31 @@ export function ProduceDialog(props: Props) {
 
 /**
  * Appends a record, and returns a sentence that says where it is stored. Without
- * `toPartition`, the key selects the partition of a topic.
+ * `toPartition`, the key selects the partition of a topic. An error says if the record
+ * may be stored.
  */
 export async function appendRecord(
-  { kind, name }: RecordSource,
+  source: RecordSource,
   record: object,
   toPartition?: number,
+): Promise<string> {
+  try {
+    return await produce(source, record, toPartition);
+  } catch (cause) {
+    if (!isTransient(cause)) throw cause;
+    throw new Error(
+      `The record may have been appended, so check before you repeat it. ${
+        errorMessage(cause)
+      }`,
+      { cause },
+    );
+  }
+}
+
+async function produce(
+  { kind, name }: RecordSource,
+  record: object,
+  toPartition: number | undefined,
 ): Promise<string> {
   if (kind === "log") {
     const { offset } = await call<{ offset: string }>("log.v1.Log/Produce", {

@@ -50,6 +50,8 @@ export interface ReadProgress {
   readonly rows: readonly Row[];
   /** The number of records read, including those that the filter excluded. */
   readonly scannedCount: number;
+  /** The number of records that have matched, of which `rows` may have only some. */
+  readonly matchCount: number;
   readonly schemas: SchemaSummary;
   /** A description of the exceptions that the filter has thrown, if any. */
   readonly filterFailure?: string | undefined;
@@ -65,6 +67,7 @@ export interface ReadProgress {
 const INITIAL_PROGRESS: ReadProgress = {
   rows: [],
   scannedCount: 0,
+  matchCount: 0,
   schemas: { hasFramedValues: false, undecodableCount: 0 },
   state: { kind: "reading" },
 };
@@ -102,7 +105,7 @@ async function readNewest(
   const { filter, decodes } = query;
   const run = new FilterRun(filter);
   let rows: readonly Row[] = [];
-  let { scannedCount, schemas } = INITIAL_PROGRESS;
+  let { scannedCount, matchCount, schemas } = INITIAL_PROGRESS;
   let timer = 0;
   const publish = (kind: "live" | "reconnecting") => {
     clearTimeout(timer);
@@ -110,6 +113,7 @@ async function readNewest(
     onProgress({
       rows,
       scannedCount,
+      matchCount,
       schemas,
       filterFailure: run.failure,
       state: { kind },
@@ -143,6 +147,7 @@ async function readNewest(
       scannedCount += batchRows.length;
       schemas = addToSummary(schemas, batchRows);
       const matchingRows = batchRows.filter((row) => run.matches(row));
+      matchCount += matchingRows.length;
       rows = [...matchingRows.slice(-LIVE_ROWS_MAX).reverse(), ...rows]
         .slice(0, LIVE_ROWS_MAX);
       timer ||= setTimeout(() => publish("live"), RENDER_INTERVAL_MS);
@@ -168,6 +173,7 @@ async function readForward(
     onProgress({
       rows: rows.slice(0, rowLimit),
       scannedCount,
+      matchCount: rows.length,
       schemas,
       filterFailure: run.failure,
       state,

@@ -271,23 +271,32 @@ function formatNewerCount(count: number): string {
 }
 
 function describeProgress(
-  { rows, scannedCount, state }: ReadProgress,
+  { rows, scannedCount, matchCount, state }: ReadProgress,
   filter: unknown,
 ): string {
   const counts = filter === undefined
     ? pluralize(scannedCount, "record")
-    : `${formatCount(rows.length)} of ${
+    : `${formatCount(matchCount)} of ${
       pluralize(scannedCount, "record")
     } match`;
   switch (state.kind) {
     case "reading":
       return scannedCount === 0 ? "Reading…" : `Reading: ${counts}`;
     case "live":
-      return `Live, newest first; ${counts}`;
+      return `Live, newest first; ${counts}${
+        matchCount > rows.length
+          ? `, of which the last ${rows.length} are listed`
+          : ""
+      }`;
     case "reconnecting":
       return "Connection lost. Reconnecting…";
     case "full":
-      return `The first ${pluralize(rows.length, "record")}, oldest first`;
+      return `The first ${
+        pluralize(
+          rows.length,
+          filter === undefined ? "record" : "matching record",
+        )
+      }, oldest first`;
     case "end":
       return `${counts}, oldest first, up to the end`;
     case "withheld":

@@ -1,7 +1,6 @@
 /** The dialog that appends a copy of a record to its log or topic. */
 import type { ComponentChild } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { isTransient } from "./api.ts";
 import { errorMessage } from "./format.ts";
 import { appendRecord } from "./produce_dialog.ts";
 import type { RecordSource } from "./record_source.ts";
@@ -29,10 +28,7 @@ export function ResendDialog({ source, row, onClose }: Props): ComponentChild {
       const text = await appendRecord(source, row.toWireRecord(), target);
       setStatus({ kind: "good", text });
     } catch (error) {
-      const note = isTransient(error)
-        ? "The copy may have been appended. "
-        : "";
-      setStatus({ kind: "bad", text: note + errorMessage(error) });
+      setStatus({ kind: "bad", text: errorMessage(error) });
     }
   };
   const handleInput = (event: Event) => setPartition(getInputValue(event));

@@ -15,7 +15,7 @@ const NONE = "none";
 
 /** The choice of a schema for a key or value. */
 export interface SchemaChoice {
-  /** The form fields. There are none if the topic has no such schema. */
+  /** The form fields, or a note if the registry has no such schema. */
   readonly fields: ComponentChild;
   /** Whether `encode` can be called: the registry has responded, or the user chose none. */
   readonly isMade: boolean;
@@ -64,5 +64,10 @@ export function useSchemaChoice(request: SubjectRequest): SchemaChoice {
           value=${message} onInput=${handleMessage} /></label>
     `}
   `;
-  return { fields, isMade: version !== "", encode };
+  const note = subject?.versions.length === 0 && html`
+    <p
+      class="quiet">The registry has no subject ${subject
+        .subject}, so the text is stored as it is.</p>
+  `;
+  return { fields: fields || note, isMade: version !== "", encode };
 }

@@ -1,5 +1,6 @@
 /** Rendering helpers that all components share. */
 import { type ComponentChild, h } from "preact";
+import { useEffect, useState } from "preact/hooks";
 import htm from "htm";
 import { escapeInvisible } from "../../../core/names.ts";
 import { formatCount } from "./format.ts";
@@ -69,10 +70,27 @@ export function renderFailure(message: string): ComponentChild {
     html`<p class="notice bad" role="alert">${message}</p>`;
 }
 
+/** The wait after which a placeholder names its likely cause. */
+const SLOW_LOAD_MS = 4_000;
+
+/** Renders the placeholder for data that has not arrived yet. */
+export function Loading(): ComponentChild {
+  const [isSlow, setSlow] = useState(false);
+  useEffect(() => {
+    const timer = setTimeout(() => setSlow(true), SLOW_LOAD_MS);
+    return () => clearTimeout(timer);
+  }, []);
+  return html`<p class="quiet" role="status">${
+    isSlow
+      ? "Still waiting for the cluster, which may have no leader…"
+      : "Loading…"
+  }</p>`;
+}
+
 /** Renders the failure of a poll, or a placeholder until its first response. */
 export function renderPollStatus(state: PollState<unknown>): ComponentChild {
   return state.data === undefined && state.failure === ""
-    ? html`<p class="quiet" role="status">Loading…</p>`
+    ? html`<${Loading} />`
     : renderPollFailure(state);
 }
 

@@ -1,6 +1,7 @@
 /** Runs the commands and the console filter of docs/observability.md. */
 import assert from "node:assert/strict";
-import { createFilter, Row } from "../../../cli/console/ui/rows.ts";
+import { createFilter } from "../../../cli/console/ui/row_filter.ts";
+import { Row } from "../../../cli/console/ui/rows.ts";
 import { Transcript } from "../../support/transcript.ts";
 
 Deno.test("docs/observability.md: the commands print what the page shows", () =>

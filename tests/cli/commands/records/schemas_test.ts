@@ -623,3 +623,26 @@ Deno.test("a registry's login comes from a file or the URL, and is never printed
   await run("consume --schema-registry anna:s3cret@127.0.0.1", 2);
   await run("consume --schema-registry http://127.0.0.1:1/s3cret@127.0.0.1", 2);
 });
+
+Deno.test("consume --key finds what produce has written under each version of the key", async () => {
+  await using fixture = await Fixture.start();
+  await fixture.cluster.client.topics.create("ids");
+  const id = { name: "id", type: "long" };
+  const region = { name: "region", type: "string", default: "eu" };
+  const produce = (key: string) =>
+    fixture.output(`produce -t ids -k ${key} text`);
+  for (const fields of [[id], [id, region]]) {
+    fixture.registry.register("ids-key", {
+      type: "record",
+      name: "Key",
+      fields,
+    });
+    await produce('{"id":1}');
+    await produce('{"id":2}');
+  }
+  await produce('{"id":1,"region":"us"}');
+  assert.equal(
+    await fixture.output('consume -t ids --key {"id":"1"} --format %o,'),
+    "0,2,",
+  );
+});

@@ -2,6 +2,7 @@
  * Parses Avro schemas with avsc, which validates them and resolves their names. Its codecs
  * are not used: they replace invalid UTF-8, and do not bound the work for a record.
  */
+import { isDeepStrictEqual } from "node:util";
 import avsc from "avsc";
 import { decodeUtf8, encodeShortText } from "../../../core/bytes/bytes.ts";
 import { getErrorMessage, ProglogError } from "../../../core/errors.ts";
@@ -93,7 +94,7 @@ class SchemaParser {
     options: Partial<avsc.ForSchemaOptions>,
   ): avsc.Type | undefined {
     if (typeof schema === "string") {
-      const name = escapeName(schema);
+      const name = this.#resolveName(escapeName(schema), options.namespace);
       return name === schema ? undefined : avsc.Type.forSchema(name, options);
     }
     if (typeof schema !== "object" || Array.isArray(schema)) return undefined;
@@ -104,11 +105,46 @@ class SchemaParser {
       COMPLEX_TYPES.includes(type) || PRIMITIVE_TYPE.test(type);
     if (!isDefinition) return avsc.Type.forSchema(type, options);
     this.#checkLimits(definition);
+    const earlier = this.#findEqualType(definition, options.namespace);
+    if (earlier !== undefined) return earlier;
     const prepared = prepareDefinition(definition);
     this.#prepared.add(prepared);
     const parsed = avsc.Type.forSchema(prepared as avsc.Schema, options);
     this.#definitions.set(parsed, definition);
     return parsed;
+  }
+
+  /**
+   * Returns the name by which avsc finds a type. As in Java, a simple name that its
+   * namespace lacks refers to the type without a namespace.
+   */
+  #resolveName(name: string, namespace: string | undefined): string {
+    if (!namespace || name.includes(".") || PRIMITIVE_TYPE.test(name)) {
+      return name;
+    }
+    const isLocal = `${namespace}.${name}` in this.#namedTypes;
+    return !isLocal && name in this.#namedTypes ? `.${name}` : name;
+  }
+
+  /** Returns the named type that a definition repeats, as two references may do. */
+  #findEqualType(
+    definition: Definition,
+    enclosingNamespace: string | undefined,
+  ): avsc.Type | undefined {
+    if (!NAMED_TYPES.includes(String(definition.type))) return undefined;
+    const name = String(escapeName(definition.name));
+    const namespace = definition.namespace === undefined
+      ? enclosingNamespace
+      : escapeName(definition.namespace);
+    const isFullName = name.includes(".") || !namespace;
+    const type = this.#namedTypes[isFullName ? name : `${namespace}.${name}`];
+    if (type === undefined) return undefined;
+    const unnamed = { name: undefined, namespace: undefined };
+    const isEqual = isDeepStrictEqual(
+      { ...this.#definitions.get(type), ...unnamed },
+      { ...definition, ...unnamed },
+    );
+    return isEqual ? type : undefined;
   }
 
   #checkLimits({ type, name, namespace, fields }: Definition): void {
@@ -232,6 +268,8 @@ function prepareDefinition(definition: Definition): object {
         ...field,
         ...omitted,
         name: escapeName(field?.name),
+        // The sort order does not affect the encoding, and Java accepts it in any case.
+        order: undefined,
       }))
       : fields,
   };

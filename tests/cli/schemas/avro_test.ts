@@ -250,6 +250,35 @@ Deno.test("compileAvro() resolves the names of references", () => {
   );
 });
 
+Deno.test("compileAvro() finds a type without a namespace from within one", () => {
+  const plain = record("Id", { plain: "int" });
+  const local = record("shop.Id", { local: "int" });
+  const order = record("shop.Order", { id: "Id" });
+  assert.equal(compile(order, plain).decode("02"), '{"id":{"plain":1}}');
+  assert.equal(compile(order, plain, local).decode("02"), '{"id":{"local":1}}');
+});
+
+Deno.test("compileAvro() accepts a repeated definition only if it is equal", () => {
+  const order = record("shop.Order", { net: "Net", tax: "Tax" });
+  const net = record("shop.Net", { sum: record("Money", { cents: "int" }) });
+  const tax = (cents: string): object =>
+    record("shop.Tax", { sum: record("shop.Money", { cents }) });
+  assert.equal(
+    compile(order, net, tax("int")).decode("02 04"),
+    '{"net":{"sum":{"cents":1}},"tax":{"sum":{"cents":2}}}',
+  );
+  assert.throws(
+    () => compile(order, net, tax("string")),
+    /duplicate type name: shop.Money/,
+  );
+});
+
+Deno.test("compileAvro() ignores the sort order of a field", () => {
+  const fields = [{ name: "a", type: "int", order: "DESCENDING" }];
+  const { decode } = compile({ type: "record", name: "R", fields });
+  assert.equal(decode("02"), '{"a":1}');
+});
+
 Deno.test("compileAvro() refuses input with the path of the field", () => {
   const rows: [unknown, string, RegExp][] = [
     ["int", "2147483648", /does not fit in 32 bits/],

@@ -31,11 +31,13 @@ export interface Frame {
   readonly indexes: Uint8Array | undefined;
 }
 
-/** Finds the schema ID of a field. A header takes precedence over a prefix. */
+/**
+ * Finds the schema ID of a field. A header takes precedence over a prefix, and its payload
+ * may be empty, as that of a Protobuf message with only zero values is.
+ */
 export function readFrame(
   { role, bytes, headers }: RecordField,
 ): Frame | { kind: "plain" } | { kind: "undecodable"; reason: string } {
-  if (bytes.length === 0) return { kind: "plain" };
   const name = HEADER_NAMES[role];
   const header = headers.findLast((header) => header.name === name)?.value;
   if (header === undefined || header.length === 0) {

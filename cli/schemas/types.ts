@@ -87,7 +87,10 @@ export interface Encoder {
  * `ProglogError` that names the registry.
  */
 export interface Schemas {
-  /** Decodes a field. It returns a promise only if it must ask the registry. */
+  /**
+   * Decodes a field that is present, so not the null value of a tombstone. It returns a
+   * promise only if it must ask the registry.
+   */
   decode(field: RecordField): DecodeResult | Promise<DecodeResult>;
   /** Returns an encoder, or undefined if the registry lacks the subject, version or ID. */
   findEncoder(selector: SchemaSelector): Promise<Encoder | undefined>;

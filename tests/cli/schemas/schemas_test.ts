@@ -88,7 +88,7 @@ Deno.test("decode() finds the schema in a prefix or a header", async () => {
     ["text", value([0x7b, 0x7d]), /^plain$/],
     ["a short value", value([0, 0, 0, 1]), /^plain$/],
     ["a small 64-bit integer", value([0, 0, 0, 0, 0, 0, 0, 7]), /^plain$/],
-    ["a tombstone", value([], guid), /^plain$/],
+    ["an empty value", value([]), /^plain$/],
     [
       "the header of the value",
       { ...value([2], guid), role: "key" },
@@ -105,6 +105,17 @@ Deno.test("decode() finds the schema in a prefix or a header", async () => {
   for (const [name, field, expected] of rows) {
     assert.match(show(await test.schemas.decode(field)), expected, name);
   }
+});
+
+Deno.test("decode() reads an empty payload whose schema is in a header", async () => {
+  await using test = setUp();
+  const { id } = test.registry.register(
+    "counts",
+    'syntax = "proto3"; message Count { int32 total = 1; }',
+    { format: "PROTOBUF" },
+  );
+  const result = await test.schemas.decode(value([], frame(id, [0])));
+  assert.equal(show(result), '{"total":0}');
 });
 
 Deno.test("findEncoder() selects a schema, and sees a new latest version", async () => {

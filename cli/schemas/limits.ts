@@ -30,6 +30,10 @@ export const DECIMAL_DIGITS_MAX = 1_000;
 export const CACHED_SCHEMAS_MAX = 1_000;
 /** Maximum total size of the texts of the cached schemas. */
 export const CACHED_BYTES_MAX = 16 * 1024 * 1024;
+/** The time after which the use of a cached schema checks that its ID still names it. */
+export const RECHECK_INTERVAL_MS = 5_000;
+/** The time for which a record waits for that check. */
+export const RECHECK_WAIT_MS = 1_000;
 /** The time for which the cache remembers that a schema is missing or invalid. */
 export const MISS_TTL_MS = 10_000;
 /** The number of failed lookups within `MISS_TTL_MS` after which lookups pause. */

@@ -1,7 +1,7 @@
 /**
- * The bounded cache of compiled schemas. An ID never changes its schema, so a schema
- * stays until it is evicted. A missing or invalid schema is remembered briefly, and a
- * failure of the registry is not remembered.
+ * The bounded cache of compiled schemas. A registry that has lost its data reuses IDs, so
+ * a schema in use is checked again periodically. It stays in use during an outage. A
+ * missing or invalid schema is remembered briefly, and a failure of the registry is not.
  */
 import type { Clock } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
@@ -10,6 +10,8 @@ import {
   CACHED_SCHEMAS_MAX,
   MISS_TTL_MS,
   MISSES_MAX,
+  RECHECK_INTERVAL_MS,
+  RECHECK_WAIT_MS,
 } from "./limits.ts";
 import type { RegisteredSchema, Registry } from "./registry.ts";
 import type { CompiledSchema, SchemaFormat, SchemaSource } from "./types.ts";
@@ -32,12 +34,19 @@ export type Lookup =
   | CachedSchema
   | { readonly kind: "undecodable"; readonly reason: string };
 
+/** A cached schema, and what its check needs. */
+interface Entry extends CachedSchema {
+  /** The registry's response as text. */
+  readonly response: string;
+  recheckAtMs: number;
+}
+
 /** Loads the schemas of one registry. */
 export class SchemaCache {
   readonly #registry: Registry;
   readonly #clock: Clock;
   /** The schemas, the least recently used first. */
-  readonly #schemas = new Map<SchemaId, CachedSchema>();
+  readonly #schemas = new Map<SchemaId, Entry>();
   #newestId: SchemaId | undefined;
   #sizeBytes = 0;
   /** The recent failed lookups. They are apart so that noise does not hide likely IDs. */
@@ -61,7 +70,9 @@ export class SchemaCache {
    * those that wait fail too.
    */
   lookUp(id: SchemaId): Lookup | Promise<Lookup> {
-    const known = this.#get(id) ?? this.#findMiss(id) ?? this.#pending.get(id);
+    const entry = this.#get(id);
+    if (entry !== undefined) return this.#confirm(id, entry);
+    const known = this.#findMiss(id) ?? this.#pending.get(id);
     if (known !== undefined) return known;
     const lookup: Promise<Lookup> = Promise.resolve(this.#lastLookup)
       .then(() => this.#findMiss(id) ?? this.#loadOrRemember(id))
@@ -82,6 +93,10 @@ export class SchemaCache {
     id: SchemaId,
     registered?: RegisteredSchema,
   ): Promise<CachedSchema | undefined> {
+    const entry = this.#get(id);
+    if (entry !== undefined && registered !== undefined) {
+      this.#removeIfChanged(id, entry, registered);
+    } else if (entry !== undefined) await this.#confirm(id, entry);
     const cached = this.#get(id);
     if (cached !== undefined) return cached;
     try {
@@ -89,12 +104,54 @@ export class SchemaCache {
       if (registered === undefined) return undefined;
       const source = await this.#registry.readSource(registered);
       const schema = await compile(registered.format, source);
-      return this.#get(id) ?? this.#add(id, schema);
+      return this.#get(id) ?? this.#add(id, {
+        ...schema,
+        response: formatResponse(registered),
+        recheckAtMs: this.#clock.monotonicMs() + RECHECK_INTERVAL_MS,
+      });
     } catch (error) {
       if (!isProglogError(error, "invalid_argument")) throw error;
       const message = `schema ${id} cannot be used: ${error.message}`;
       throw new ProglogError("invalid_argument", message, { cause: error });
     }
+  }
+
+  /** Returns a cached schema, or its successor, after a check if one is due. */
+  #confirm(id: SchemaId, entry: Entry): Lookup | Promise<Lookup> {
+    if (this.#clock.monotonicMs() < entry.recheckAtMs) return entry;
+    const pending = this.#pending.get(id) ??
+      this.#recheck(id, entry).finally(() => {
+        this.#pending.delete(id);
+        entry.recheckAtMs = this.#clock.monotonicMs() + RECHECK_INTERVAL_MS;
+      });
+    this.#pending.set(id, pending);
+    return pending;
+  }
+
+  /** Asks the registry again. If it fails, is slow or lacks the ID, the schema stays. */
+  async #recheck(id: SchemaId, entry: Entry): Promise<Lookup> {
+    const check = this.#registry.findById(id).then(
+      (registered) =>
+        registered && this.#removeIfChanged(id, entry, registered),
+      (error) => isProglogError(error) ? undefined : Promise.reject(error),
+    );
+    const timeout = Promise.withResolvers<void>();
+    const timer = setTimeout(timeout.resolve, RECHECK_WAIT_MS);
+    await Promise.race([check, timeout.promise]).finally(() =>
+      clearTimeout(timer)
+    );
+    return this.#get(id) ?? await this.#loadOrRemember(id);
+  }
+
+  #removeIfChanged(
+    id: SchemaId,
+    entry: Entry,
+    registered: RegisteredSchema,
+  ): void {
+    if (this.#schemas.get(id) !== entry) return;
+    if (entry.response === formatResponse(registered)) return;
+    this.#schemas.delete(id);
+    this.#sizeBytes -= entry.sizeBytes;
   }
 
   async #loadOrRemember(id: SchemaId): Promise<Lookup> {
@@ -132,7 +189,7 @@ export class SchemaCache {
     return typeof id === "number" && id > LIKELY_ID_MAX ? unlikely : likely;
   }
 
-  #get(id: SchemaId): CachedSchema | undefined {
+  #get(id: SchemaId): Entry | undefined {
     const schema = this.#schemas.get(id);
     if (schema !== undefined && id !== this.#newestId) {
       this.#schemas.delete(id);
@@ -142,7 +199,7 @@ export class SchemaCache {
     return schema;
   }
 
-  #add(id: SchemaId, schema: CachedSchema): CachedSchema {
+  #add(id: SchemaId, schema: Entry): CachedSchema {
     this.#schemas.set(id, schema);
     this.#newestId = id;
     this.#sizeBytes += schema.sizeBytes;
@@ -155,6 +212,12 @@ export class SchemaCache {
     }
     return schema;
   }
+}
+
+function formatResponse(
+  { format, text, references }: RegisteredSchema,
+): string {
+  return JSON.stringify([format, text, references]);
 }
 
 /** Compiles a schema, and loads the library of its format only now. */

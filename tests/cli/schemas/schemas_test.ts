@@ -6,6 +6,7 @@ import {
   CACHED_BYTES_MAX,
   MISS_TTL_MS,
   MISSES_MAX,
+  RECHECK_INTERVAL_MS,
   REFERENCES_MAX,
   RESPONSE_BYTES_MAX,
   SCHEMA_BYTES_MAX,
@@ -426,4 +427,23 @@ Deno.test("the hint for a failed registry does not blame the cluster", async () 
     const error = await test.read(1).catch((error) => error);
     assert.match(findHint(error, "consume"), /^Check the registry/);
   }
+});
+
+Deno.test("decode() and findEncoder() notice a reused ID, but keep a schema during an outage", async () => {
+  await using test = setUp();
+  assert.equal(await test.read(1), "1");
+  test.registry.failure = () => new Response("", { status: 503 });
+  test.clock.nowMs += RECHECK_INTERVAL_MS;
+  assert.equal(await test.read(1), "1");
+  const reuse = (schema) =>
+    test.registry.failure = () => Response.json({ id: 1, schema });
+  reuse('{"type":"enum","name":"E","symbols":["A","B"]}');
+  test.clock.nowMs += RECHECK_INTERVAL_MS;
+  assert.deepEqual(await Promise.all([test.read(1), test.read(1)]), [
+    '"B"',
+    '"B"',
+  ]);
+  reuse('"boolean"');
+  const encoder = await test.schemas.findEncoder({ subject: "numbers" });
+  assert.deepEqual(encoder.encode("true"), frame(1, [1]));
 });

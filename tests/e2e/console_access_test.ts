@@ -47,6 +47,13 @@ testWith(
       await page.getByText("shop has produce: the rule").waitFor();
       await checkAccessibility(page, "access");
 
+      await page.getByRole("link", { name: "Grants" }).click();
+      await page.getByRole("button", { name: "New denial" }).click();
+      await dialog.getByLabel("Principal").fill("Shop");
+      await dialog.getByLabel("Permissions").fill("consume:default");
+      await dialog.getByText("Shop is not a user").waitFor();
+      await dialog.getByRole("button", { name: "Cancel" }).click();
+
       await submit("Roles", "New role", { Role: "staff" });
       await submit("Roles", "Add user to role", {
         Role: "staff",

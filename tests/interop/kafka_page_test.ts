@@ -91,6 +91,9 @@ Deno.test("docs/kafka.md: the service is that of one-node.yaml, which the contai
   const file = new URL("../../deploy/compose/one-node.yaml", import.meta.url);
   const { image, environment } =
     parse(await Deno.readTextFile(file)).services.kafka;
+  // The page omits the variables that only the file's console needs.
+  delete environment.PROGLOG_RPC_ADDR;
+  delete environment.PROGLOG_ADVERTISE_RPC_ADDR;
   assert.deepEqual(parse(code).services.kafka, { image, environment });
 });
 

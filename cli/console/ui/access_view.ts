@@ -26,6 +26,7 @@ import { getNowMs } from "./clock.ts";
 import { errorMessage, formatCount, formatTime } from "./format.ts";
 import { Controls, getUser, renderDenial, useVerdict } from "./guard.ts";
 import { type Need, NEEDS } from "./needs.ts";
+import { UnknownUserNote } from "./unknown_user_note.ts";
 import { usePolling } from "./polling.ts";
 import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
 import { getInputValue, html, isReadOnly, renderPollStatus } from "./view.ts";
@@ -353,6 +354,8 @@ function AccessDialog({ form, onDone, onClose }: Props) {
       renderResult=${renderPreview} onClose=${onClose} onDone=${handleDone}>
       ${inputs}
       ${problem && html`<p class="bad">${problem}</p>`}
+      ${fields.length > 0 && changes &&
+        html`<${UnknownUserNote} change=${changes[0]} />`}
       </${ChangeDialog}>
   `;
 }

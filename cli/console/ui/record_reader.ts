@@ -53,6 +53,8 @@ export interface ReadProgress {
   /** The number of records that have matched, of which `rows` may have only some. */
   readonly matchCount: number;
   readonly schemas: SchemaSummary;
+  /** The number of offsets that were deleted before the read reached them. */
+  readonly deletedCount?: number;
   /** A description of the exceptions that the filter has thrown, if any. */
   readonly filterFailure?: string | undefined;
   readonly state:
@@ -168,12 +170,14 @@ async function readForward(
   let rowLimit = PAGE_ROWS;
   let lastPublishMs = 0;
   let isWithheld = false;
+  let deletedCount = 0;
   const publish = (state: ReadProgress["state"]) => {
     lastPublishMs = performance.now();
     onProgress({
       rows: rows.slice(0, rowLimit),
       scannedCount,
       matchCount: rows.length,
+      deletedCount,
       schemas,
       filterFailure: run.failure,
       state,
@@ -188,7 +192,10 @@ async function readForward(
       signal,
       decodes,
       onReconnect: () => publish({ kind: "reconnecting" }),
-      onOmit: (reason) => isWithheld ||= reason === "withheld",
+      onOmit: (reason, count) => {
+        if (reason === "withheld") isWithheld = true;
+        else deletedCount += count;
+      },
     },
   );
   for await (const batchRows of batches) {

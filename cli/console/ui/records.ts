@@ -235,7 +235,7 @@ function Results(props: ResultsProps) {
 
 /** Renders the reasons why the results may lack records that the user looks for. */
 function renderNotices(
-  { state, schemas, filterFailure }: ReadProgress,
+  { state, schemas, filterFailure, deletedCount = 0 }: ReadProgress,
   { source, query: { start, filter }, onSearchAll, onRetry }: ResultsProps,
 ) {
   const { hasFramedValues, undecodableCount } = schemas;
@@ -262,6 +262,14 @@ function renderNotices(
     `,
     filter !== undefined && undecodableCount > 0 &&
     html`<p class="notice">${undecodable}</p>`,
+    deletedCount > 0 &&
+    html`
+      <p
+        class="notice">A trim or retention deleted up to ${pluralize(
+          deletedCount,
+          "record",
+        )} before this read reached them.</p>
+    `,
     hasFramedValues && !hasRegistry() && renderRegistryHint(),
   ];
 }

@@ -124,6 +124,9 @@ export class Row {
   /** Reports whether the key or the value seems to name a schema. */
   isFramed(role: FieldRole): boolean {
     if (role === "value" && this.isTombstone) return false;
+    if (role === "key" && !this.hasKey && !this.#hasFlag(EMPTY_KEY_FLAG)) {
+      return false;
+    }
     return FRAME_PATTERN.test(this.#record[role]) || this.hasSchemaHeader(role);
   }
 

@@ -211,7 +211,7 @@ export function passwordCommand(): AnyCommand {
     );
   });
   return defineCommand("password", {
-    summary: "set and remove the passwords of Kafka clients",
+    summary: "set and remove passwords, for Kafka clients and the console",
     examples: ["proglog users password set shop"],
   }).addCommand(set).addCommand(remove);
 }

@@ -39,6 +39,8 @@ export interface AuthenticatorOptions {
   readonly replica: { readonly access: AccessView };
   readonly age: AccessAge;
   readonly tokens?: FileTokens | undefined;
+  /** Returns the node's gossip keys, with the primary one first. */
+  readonly listGossipKeys?: () => readonly string[];
 }
 
 /** The rules that a request needs: "current" ones, or the "last" ones of any age. */
@@ -96,6 +98,11 @@ export class Authenticator {
       access.count("token") + access.count("password") > 0 || age.isIncomplete;
   }
 
+  /** The keys that mask the sessions of passwords. New sessions use the first. */
+  get gossipKeys(): readonly string[] {
+    return this.#options.listGossipKeys?.() ?? [];
+  }
+
   /** Starts a round, in which each caller records the use of its credential once. */
   startUsageRound(): void {
     // An idle stream also depends on its credential, but only a watcher verifies it.
@@ -150,7 +157,8 @@ export class Authenticator {
 
   /** Returns the session of a token that proves a stored credential. It may have ended. */
   openSession(token: string): Session {
-    const session = openSession(token, this.#options.replica.access);
+    const { access } = this.#options.replica;
+    const session = openSession(token, { access, gossipKeys: this.gossipKeys });
     if (session !== undefined) return session;
     this.age.checkComplete();
     throw rejectionError(

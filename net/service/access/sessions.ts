@@ -1,21 +1,24 @@
 /**
  * Sessions: short-lived bearer tokens that stand for a stored password or token. The
- * cluster stores nothing at a login, so a login needs no leader, and nodes and consoles
- * share no key.
+ * cluster stores nothing at a login, so a login needs no leader, and consoles share no
+ * key.
  *
  *     proglog_session. base64url(claims) . base64url(secret XOR mask)
  *
  * The secret is the token, or the ClientKey of the password (RFC 5802). The mask is
- * derived from the secret's stored hash and the claims, like that of a SCRAM proof.
+ * derived from the secret's stored hash and the claims, like that of a SCRAM proof. For
+ * a password, it also depends on a gossip key, the only secret that all nodes share.
  *
  * Invariants:
  *
  * 1. A session does not reveal its secret to anyone who lacks the stored hash.
  * 2. The stored hash, which backups contain, is not sufficient to create a session.
  * 3. A change of the claims changes the mask, so the secret no longer matches its hash.
- * 4. The owner of a secret can create any session for it. No claim may therefore grant
- *    more than the secret does, or select another user's state.
- * 5. A session ends with its credential, at `untilMs`, or at a logout. All renewals have
+ * 4. The owner of a token can create any session for it. No claim may therefore grant
+ *    more than the token does, or select another user's state.
+ * 5. Only a node can create the session of a password. Otherwise each request could test
+ *    a guess, without the throttle on logins.
+ * 6. A session ends with its credential, at `untilMs`, or at a logout. All renewals have
  *    the same ID, so one logout ends them all.
  */
 import { Buffer } from "node:buffer";
@@ -52,6 +55,8 @@ const LOGOUT_CREATOR = "*logout";
 export interface Login {
   readonly stored: Password | Token;
   readonly secret: Uint8Array;
+  /** The gossip key that masks a password's secret. A token cannot be guessed, and needs none. */
+  readonly gossipKey?: string | undefined;
 }
 
 /** The public part of a session. */
@@ -113,7 +118,10 @@ export function formatSession(session: Session): string {
 /** Returns the session of a token, or undefined if it proves no stored credential. */
 export function openSession(
   token: string,
-  access: AccessView,
+  { access, gossipKeys }: {
+    readonly access: AccessView;
+    readonly gossipKeys: readonly string[];
+  },
 ): Session | undefined {
   const [claimBytes, proof] = token.slice(SESSION_PREFIX.length).split(".", 2)
     .map((part) => Buffer.from(part, "base64url"));
@@ -121,11 +129,14 @@ export function openSession(
   const claims = parseClaims(claimBytes);
   const stored = claims && findSource(access, claims);
   if (claims === undefined || stored === undefined) return undefined;
-  const secret = applyMask({ stored, secret: proof }, claimBytes);
   const { algorithm, hash } = getStoredHash(stored);
-  const actualHash = createHash(algorithm).update(secret).digest();
-  if (!timingSafeEqual(actualHash, hash)) return undefined;
-  return toSession({ stored, secret }, claims);
+  for (const gossipKey of stored.kind === "token" ? [undefined] : gossipKeys) {
+    const secret = applyMask({ stored, secret: proof, gossipKey }, claimBytes);
+    const actualHash = createHash(algorithm).update(secret).digest();
+    if (!timingSafeEqual(actualHash, hash)) continue;
+    return toSession({ stored, secret, gossipKey }, claims);
+  }
+  return undefined;
 }
 
 /** Throws `unauthenticated` if a session has expired, or has ended with a logout. */
@@ -223,10 +234,16 @@ function getStoredHash(
 }
 
 /** Masks a secret, or unmasks a masked one. */
-function applyMask({ stored, secret }: Login, claims: Uint8Array): Buffer {
-  const { hash } = getStoredHash(stored);
+function applyMask(
+  { stored, secret, gossipKey = "" }: Login,
+  claims: Uint8Array,
+): Buffer {
+  const key = Buffer.concat([
+    getStoredHash(stored).hash,
+    Buffer.from(gossipKey),
+  ]);
   const mask = new Uint8Array(
-    hkdfSync("sha256", hash, claims, SESSION_PREFIX, secret.length),
+    hkdfSync("sha256", key, claims, SESSION_PREFIX, secret.length),
   );
   return Buffer.from(mask.map((byte, index) => byte ^ secret[index]!));
 }

@@ -164,7 +164,14 @@ async function findLogin(
   }
   const attempt = { address: call.peer.address, user, signal: call.signal };
   const { password, clientKey } = await passwords.checkText(attempt, secret);
-  return { stored: password, secret: clientKey };
+  const [gossipKey] = authenticator.gossipKeys;
+  if (gossipKey !== undefined) {
+    return { stored: password, secret: clientKey, gossipKey };
+  }
+  throw new ProglogError(
+    "invalid_argument",
+    "Cannot log in with a password: the node runs without a gossip key, which protects such sessions. Log in with a token",
+  );
 }
 
 async function logOut(

@@ -68,6 +68,8 @@ export class AccessCluster {
   /** The rate limits, which all nodes share. There are none at first. */
   readonly limits: SubjectLimits;
   isTokenRevoked = false;
+  /** The keyring of every node. */
+  gossipKeys = ["key"];
   /** The value of --access-max-age. */
   ageMaxMs = Infinity;
   readonly #nodes = new Map<string, AccessNode>();
@@ -334,6 +336,7 @@ export class AccessNode {
     const authenticator = new Authenticator({
       ...timers,
       replica: group,
+      listGossipKeys: () => this.#cluster.gossipKeys,
       age: new AccessAge({
         ...timers,
         replica: group,

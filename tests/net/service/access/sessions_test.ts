@@ -72,7 +72,7 @@ Deno.test("logIn() rejects a disabled user, another name, and a token of a file"
     await assert.rejects(logIn(ANN_TOKEN), /disabled/);
   }));
 
-Deno.test("a session ends when its password is set again", () =>
+Deno.test("the session of a password needs a gossip key, and ends when the password is set again", () =>
   withSessions(async ({ change, cluster, admit }) => {
     // Hashing takes real time, so the hashes are computed outside the virtual time.
     const parameters = { mechanism: "SCRAM-SHA-512" };
@@ -86,9 +86,14 @@ Deno.test("a session ends when its password is set again", () =>
     const [stored] = cluster.leader.replica.access.listOf("password", "ann");
     const secret = await findClientKey("same", stored);
     const nowMs = Math.floor(cluster.world.time.wallMs());
-    const session = formatSession(
-      startSession({ stored, secret }, { id: "a", nowMs }),
+    const [session, guessed] = ["key", undefined].map((gossipKey) =>
+      formatSession(
+        startSession({ stored, secret, gossipKey }, { id: "a", nowMs }),
+      )
     );
+    // A client that knows the salt could otherwise test passwords without a throttle.
+    assert.throws(() => admit(guessed), REJECTED);
+    cluster.gossipKeys = ["next", "key"];
     const caller = admit(session);
     await set(hashes[1]);
     assert.throws(caller.verify, REJECTED);

@@ -103,6 +103,12 @@ async function createTopic(
   await kubernetes.runScript(
     "kubectl rollout status deployment/proglog-console --timeout 3m",
   );
+  // A pod of the previous rollout serves until it has ended, perhaps with other TLS.
+  await until(
+    "the previous pods have ended",
+    async () =>
+      !(await kubernetes.runScript("kubectl get pods")).includes("Terminating"),
+  );
   const probe = `curl -sf --max-time 5 ${visit.flags} ${visit.url}/healthz`;
   await until("DNS has the new pods", async () => (await run(probe)).success);
   const { success, stdout, stderr } = await run(

@@ -111,6 +111,11 @@ export interface LogInfo extends Required<LogRetention>, LogCompaction {
   readonly name: string;
   /** The numeric ID of the log. It survives a rename and is never reused. */
   readonly id: number;
+  /**
+   * Present if the caller lacks the permission `describe-configs`. The fields for retention,
+   * labels and the times of compaction then do not have their real values.
+   */
+  readonly hasHiddenSettings?: true;
   /** The offset of the oldest retained record. */
   readonly lowestOffset: number;
   /**
@@ -415,6 +420,7 @@ function toLogInfo(log: WireLog): LogInfo {
     retentionBytes: fromWireLimit(log.settings?.retentionBytes),
     retentionMs: fromWireLimit(log.settings?.retentionMs),
     labels: log.settings?.labels ?? {},
+    ...(log.hasHiddenSettings && { hasHiddenSettings: true }),
     ...(compaction && {
       compact: compaction.enabled ?? false,
       ...mapClientDurations(({ name }) => Number(compaction[name])),

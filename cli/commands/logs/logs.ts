@@ -459,7 +459,7 @@ function formatLogDetails(log: LogInfo, command: ClientCommand): string[] {
       `${log.stableOffset} (reads stop here until a transaction ends)`,
     ]]),
     ["keeps", formatRetention(log)],
-    ...(log.compact === undefined
+    ...(log.compact === undefined || log.hasHiddenSettings
       ? []
       : [["compaction", formatCompaction(log)]]),
     ["created", created],
@@ -469,6 +469,9 @@ function formatLogDetails(log: LogInfo, command: ClientCommand): string[] {
 }
 
 function formatRetention(log: LogInfo): string {
+  if (log.hasHiddenSettings) {
+    return "unknown without the permission describe-configs";
+  }
   const resolve = (limit: number | "default") =>
     log.compact && limit === "default" ? Infinity : limit;
   const [bytes, ms] = [resolve(log.retentionBytes), resolve(log.retentionMs)];
@@ -507,6 +510,7 @@ function logToJson(log: LogInfo) {
     retention_bytes: toJsonLimit(log.retentionBytes),
     retention_ms: toJsonLimit(log.retentionMs),
     labels: log.labels,
+    ...(log.hasHiddenSettings && { has_hidden_settings: true }),
     ...compactionToJson(log),
   };
 }

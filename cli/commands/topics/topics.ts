@@ -205,7 +205,12 @@ function describeCommand(): AnyCommand {
     const options = readClientOptions(cmd);
     await withClient(options, async ({ topics, logs }) => {
       const topic = await topics.describe(name, { partitions: true });
-      const { labels } = await logs.describe(name);
+      const { labels, hasHiddenSettings } = await logs.describe(name);
+      if (hasHiddenSettings) {
+        printNotice(
+          `the settings and labels are omitted: they need describe-configs:${name}`,
+        );
+      }
       const logInfos = await Array.fromAsync(logs.list({ prefix: name }));
       const paused = findPausedPartitions(logInfos, topic);
       if (options.json) {

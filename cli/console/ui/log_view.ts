@@ -158,8 +158,8 @@ function describeLog(
   }`;
 }
 
-function describeCompaction({ settings }: LogInfo): string {
-  if (settings?.compaction === undefined) return "";
+function describeCompaction({ settings, hasHiddenSettings }: LogInfo): string {
+  if (hasHiddenSettings || settings?.compaction === undefined) return "";
   const { enabled, tombstoneAgeMs, lagMs } = settings.compaction;
   if (!enabled) return "; compaction is off";
   const lag = lagMs === "0" ? "" : `, lag ${formatDuration(Number(lagMs))}`;

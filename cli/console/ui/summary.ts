@@ -143,12 +143,17 @@ const NO_LIMITS: RetentionDefaults = { retentionBytes: "0", retentionMs: "0" };
  * limit of "0" means unlimited. The size limit of a topic is per partition.
  */
 export function formatRetention(
-  { settings: logSettings = { labels: {} }, partitionCount = 1 }: Pick<
+  {
+    settings: logSettings = { labels: {} },
+    partitionCount = 1,
+    hasHiddenSettings,
+  }: Pick<
     LogInfo,
-    "settings" | "partitionCount"
+    "settings" | "partitionCount" | "hasHiddenSettings"
   >,
   defaults: RetentionDefaults = {},
 ): string {
+  if (hasHiddenSettings) return "an unknown amount (needs describe-configs)";
   const isCompacted = logSettings.compaction?.enabled === true;
   const inherited = isCompacted ? NO_LIMITS : defaults;
   const size = logSettings.retentionBytes ?? inherited.retentionBytes;

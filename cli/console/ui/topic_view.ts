@@ -9,7 +9,7 @@ import {
   pluralize,
 } from "./format.ts";
 import { GroupTable } from "./groups_view.ts";
-import { ActionButton, Readable } from "./guard.ts";
+import { ActionButton, Readable, renderDenial } from "./guard.ts";
 import {
   formatLastRecord,
   isRestoredOrCopied,
@@ -220,6 +220,12 @@ function createPartitionColumns(
 
 function renderSettings(state: TopicState, { defaults, open }: TabOptions) {
   const { name: log, partitionCount, configs } = state.topic;
+  if (state.log.hasHiddenSettings) {
+    return renderDenial(
+      "You cannot see the settings.",
+      `Needs \`describe-configs:${log}\``,
+    );
+  }
   const settings: [string, string][] = [
     ["Partitions", formatCount(partitionCount)],
     ["Keeps", formatTopicRetention(state, defaults)],

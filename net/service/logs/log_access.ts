@@ -56,7 +56,7 @@ export function redactLog(guard: Guard, caller: Caller, log: LogInfo): LogInfo {
     ),
     compaction: compaction && { enabled: compaction.enabled },
   };
-  return { ...log, settings };
+  return { ...log, settings, hasHiddenSettings: true };
 }
 
 /** Removes the configuration of a topic unless a caller may see it. */

@@ -50,6 +50,8 @@ export interface LogInfo {
   readonly sizeBytes: number;
   /** The size of the hidden logs of its topic. It is set for partition 0, unless it is 0. */
   readonly hiddenBytes?: number | undefined;
+  /** Whether `settings` omits what the caller may not see. */
+  readonly hasHiddenSettings?: boolean | undefined;
   /** The time of the latest append. */
   readonly appendedMs: number;
   readonly createdMs: number;

@@ -56,6 +56,8 @@ Deno.test("formatRetention() combines a log's own limits with the defaults", () 
   const all = own({ retentionMs: "0" });
   assert.equal(formatRetention(all, defaults), "everything");
   assert.equal(formatRetention(own({}), {}), "the cluster's default");
+  const hidden = { ...own({}), hasHiddenSettings: true };
+  assert.match(formatRetention(hidden, defaults), /unknown|hidden/);
 });
 
 Deno.test("sortLogs() sorts logs by name, size, rate and last record", () => {

@@ -1,0 +1,18 @@
+/** Tests what a user without the permission `describe-configs` is told about settings. */
+import { withSecureCluster } from "../../support/secure_cluster.ts";
+
+Deno.test("describe does not report defaults in place of hidden settings", () =>
+  withSecureCluster(async ({ expect }) => {
+    await expect("topics create orders", /created/);
+    const token = await expect("users create a --grant consume:orders", /add/);
+    await expect("access deny a describe-configs:orders", /deny/);
+    const user = { env: { PROGLOG_AUTH_TOKEN: token.trim() } };
+    await expect(
+      "topics describe orders",
+      /need describe-configs:orders/,
+      user,
+    );
+    await expect("logs describe orders", /keeps +unknown without/, user);
+    await expect("logs describe orders --json", /has_hidden_settings/, user);
+    await expect("logs describe orders", /keeps +(?!unknown)\w/);
+  }));

@@ -9,6 +9,7 @@ import { formatPermission } from "../../core/cluster/access/notation.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { SLICE_MS } from "../../core/timing/time_slicer.ts";
 import type { ProglogClient } from "../../net/client/client.ts";
+import { encodeKey } from "../schemas/keys.ts";
 import type {
   DecodeResult,
   FieldRole,
@@ -143,7 +144,10 @@ async function encode(
   }
   if ("registryFailure" in encoder) return encoder;
   try {
-    return { bytes: Buffer.from(encoder.encode(json)).toString("base64") };
+    const bytes = role === "key"
+      ? encodeKey(encoder, json)
+      : encoder.encode(json);
+    return { bytes: Buffer.from(bytes).toString("base64") };
   } catch (cause) {
     if (!isProglogError(cause)) throw cause;
     const message = `Cannot encode the ${role}: ${cause.message}`;

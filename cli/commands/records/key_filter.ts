@@ -6,7 +6,7 @@ import type {
   SchemaIdentity,
   Schemas,
 } from "../../schemas/types.ts";
-import { encodeKey } from "./record_encoder.ts";
+import { encodeKey } from "../../schemas/keys.ts";
 import { parseExactJson } from "./record_json.ts";
 
 /** Maximum number of schemas for which the form of the key is cached. */

@@ -12,6 +12,7 @@ import {
 } from "../../../core/log/record/record.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { HEADER_NAMES } from "../../schemas/framing.ts";
+import { encodeKey } from "../../schemas/keys.ts";
 import type {
   Encoder,
   FieldRole,
@@ -49,7 +50,6 @@ const ROLES = ["key", "value"] as const;
 const FORMAT_NAMES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON" };
 /** Maximum number of cached encoders for the schemas that records name. */
 const NAMED_ENCODERS_MAX = 64;
-const MAY_BE_JSON = /^\s*(["[{]|(true|false|null|-?\d[\d.eE+-]*)\s*$)/;
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /** The encoder of the records of one topic. */
@@ -235,27 +235,6 @@ export async function requireEncoder(
     "not_found",
     `The schema registry has no ${describeSelector(selector)}`,
   );
-}
-
-/**
- * Encodes a key as it is typed: JSON, or else the content of a string. Throws
- * `invalid_argument` with the reason why it does not fit as JSON.
- */
-export function encodeKey(encoder: Encoder, text: string): Uint8Array {
-  // A NUL shows a key that was already encoded.
-  if (text.includes("\0")) return encoder.encode(text);
-  const quoted = JSON.stringify(text);
-  // An error is slow to create, so text that cannot be JSON is first tried as a string.
-  const attempts = MAY_BE_JSON.test(text) ? [text, quoted] : [quoted];
-  for (const json of attempts) {
-    try {
-      return encoder.encode(json);
-    } catch (error) {
-      if (!isProglogError(error)) throw error;
-    }
-  }
-  // Both have failed. This throws the error for the text as it was typed.
-  return encoder.encode(text);
 }
 
 async function findPlan(

@@ -1,7 +1,8 @@
 /** Finds the bytes under which a typed key may be stored, given the schemas of its topic. */
 import { isProglogError } from "../../../core/errors.ts";
 import type { Encoder, Schemas } from "../../schemas/types.ts";
-import { encodeKey, requireEncoder, toSelector } from "./record_encoder.ts";
+import { encodeKey } from "../../schemas/keys.ts";
+import { requireEncoder, toSelector } from "./record_encoder.ts";
 import { PREFIX_BYTES } from "./registry.ts";
 import type { SchemaChoice } from "./schema_options.ts";
 

@@ -46,6 +46,7 @@ testWith(
       const args = ["--schema-registry", registry.url];
       await openConsole(cluster, args, async (session) => {
         await surviveOutage(session, registry);
+        await searchSlowly(session);
         await findOldOrder(session);
         await followLink(session);
         await appendOrder(session);
@@ -88,8 +89,26 @@ async function surviveOutage({ page }: ConsoleSession, registry: FakeRegistry) {
   await page.getByText('"customer":"Grace"').first().waitFor();
 }
 
+/** Checks that a live search gives no verdict before it has reached the newest record. */
+async function searchSlowly({ page }: ConsoleSession) {
+  const { promise: isReleased, resolve: release } = Promise.withResolvers();
+  let fetchCount = 0;
+  await page.route("**/Fetch", async (route) => {
+    if (fetchCount++ > 0) await isReleased;
+    const response = await route.fetch();
+    const json = await response.json();
+    await route.fulfill({ json: { ...json, isAtEnd: fetchCount > 1 } });
+  });
+  await open(page, "#topics/orders?search=nobody");
+  await page.getByText(/Reading: 0 of .* records match/).waitFor();
+  assert.equal(await page.getByText(/No .*record matches/).count(), 0);
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+  release(undefined);
+  await page.getByText("No recent record matches").waitFor();
+}
+
 async function findOldOrder({ page }: ConsoleSession) {
-  await page.getByLabel("Search text").fill("ada");
+  await open(page, "#topics/orders?search=ada");
   await page.getByText("No recent record matches").waitFor();
   await page.getByRole("button", { name: "Search the whole topic" }).click();
   await page.getByText("1 of 5,102 records match, oldest first").waitFor();

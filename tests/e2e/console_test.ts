@@ -165,7 +165,7 @@ async function findRecords({ page }: ConsoleSession): Promise<void> {
   await page.getByRole("combobox", { name: "From" }).selectOption("time");
   await page.getByText("50 records, oldest first").waitFor();
   await page.getByLabel("Time", { exact: true }).fill("2099-01-01T00:00:01");
-  await page.getByText("There is nothing here yet").waitFor();
+  await page.getByText("There is no record at or after this time").waitFor();
   await page.getByRole("combobox", { name: "From" }).selectOption("newest");
 }
 

@@ -102,13 +102,17 @@ export const FORMS = {
     title: "New token",
     description:
       "The token logs in to the console, commands and clients. It is shown once. A missing user is created.",
-    fields: [USER, { label: "Lifetime in days", example: "30" }],
+    fields: [USER, {
+      label: "Lifetime in days",
+      example: "30",
+      isOptional: true,
+    }],
     toChanges: ([subject = "", days = ""], { secret, createdMs }) =>
       put({
         kind: "token",
         subject,
         secret,
-        untilMs: `${createdMs + parseCount(days) * DAY_MS}`,
+        untilMs: `${createdMs + parseCount(days || "30") * DAY_MS}`,
       }),
   },
   password: {

@@ -330,10 +330,11 @@ function AccessDialog({ form, onDone, onClose }: Props) {
   const [token] = useState(createToken);
   let changes: EntryChange[] | undefined;
   let problem = "";
+  const missing = fields.find(({ isOptional }, index) =>
+    !isOptional && !values[index]
+  );
   try {
-    if (fields.every(({ isOptional }, index) => isOptional || values[index])) {
-      changes = form.toChanges(values, token);
-    }
+    if (missing === undefined) changes = form.toChanges(values, token);
   } catch (error) {
     problem = errorMessage(error);
   }
@@ -353,6 +354,7 @@ function AccessDialog({ form, onDone, onClose }: Props) {
       method="proglog.v1.Access/Change" request=${changes && { changes }}
       renderResult=${renderPreview} onClose=${onClose} onDone=${handleDone}>
       ${inputs}
+      ${missing && html`<p class="quiet">“${missing.label}” is required.</p>`}
       ${problem && html`<p class="bad">${problem}</p>`}
       ${fields.length > 0 && changes &&
         html`<${UnknownUserNote} change=${changes[0]} />`}

@@ -19,6 +19,8 @@ import { encodeText } from "./rows.ts";
 import { encodeJson, hasRegistry } from "./schema_api.ts";
 
 const DEAD = "JOB_STATE_DEAD";
+const LINE_END = /\r\n?|\n/g;
+const COMMAND_ADVICE = "To replace it, run proglog queues retry --value";
 
 /** The value of a job, prepared for editing. */
 export interface Draft {
@@ -38,7 +40,7 @@ export async function loadDraft(queue: QueueName, job: Job): Promise<Draft> {
   const result = row.decoded.value;
   if (result?.kind === "undecodable" && result.schema === undefined) {
     throw fail(
-      `${result.reason}. To replace it, run proglog queues retry --value`,
+      `${result.reason}. ${COMMAND_ADVICE}`,
     );
   }
   if (result?.kind !== "plain" && result?.schema !== undefined) {
@@ -61,9 +63,28 @@ export async function loadDraft(queue: QueueName, job: Job): Promise<Draft> {
   if (!hasRegistry() && row.isFramed("value")) {
     throw fail("it has a schema. Start the console with --schema-registry");
   }
-  if (!row.isUtf8) throw fail("it is not UTF-8 text");
-  const encode = (text: string) => Promise.resolve(encodeText(text));
-  return { text: row.exactText, schemaLabel: "", encode };
+  if (!row.isUtf8) throw fail(`it is not UTF-8 text. ${COMMAND_ADVICE}`);
+  return createTextDraft(row.exactText);
+}
+
+/**
+ * Returns the draft of a plain text. A text area turns every line end into LF, so the
+ * draft restores the original kind. Throws if the text has several kinds.
+ */
+export function createTextDraft(original: string): Draft {
+  const lineEnds = new Set(original.match(LINE_END));
+  if (lineEnds.size > 1) {
+    throw new Error(
+      `Cannot edit the value: it mixes kinds of line ends, which a browser would change. ${COMMAND_ADVICE}`,
+    );
+  }
+  const [lineEnd = "\n"] = lineEnds;
+  return {
+    text: original.replace(LINE_END, "\n"),
+    schemaLabel: "",
+    encode: (text) =>
+      Promise.resolve(encodeText(text.replace(LINE_END, lineEnd))),
+  };
 }
 
 /**
@@ -82,7 +103,11 @@ export async function correctJob(
     throw new Error("Cannot correct the value: the node is older than 0.9.0");
   }
   if (job.state === DEAD) return await retryDeadJob(retry);
-  const discard = { ...selection, reason: "stopped for a correction" };
+  // The reason of the discard replaces that of the last failure.
+  const discard = {
+    ...selection,
+    reason: job.reason || "stopped for a correction",
+  };
   let mayBeDead = true;
   try {
     // If an earlier attempt has discarded the job, this step is skipped.

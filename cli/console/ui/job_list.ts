@@ -308,7 +308,7 @@ export function describeJob(
     hint !== "" && dueMs < nowMs && "or an outdated state",
     job.log !== "" && `in ${describePartition(locate(job.log))}`,
     attempts > 0 && `failed ${pluralize(attempts, "time")}`,
-    earlierAttempts > 0 && `${earlierAttempts} before it was retried`,
+    earlierAttempts > 0 && `of which ${earlierAttempts} before it was retried`,
     job.isForeign === true && "possibly of an earlier or another topic",
     job.isReplaced === true && "replaced by a newer job",
     worker !== "" && `at ${worker}`,

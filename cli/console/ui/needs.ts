@@ -40,7 +40,11 @@ export const NEEDS = {
   changeQuotas: (): Need[] => [onCluster("alter-configs")],
 
   createTopic: (place: Place): Need[] => [onLog("create", place)],
-  viewTopic: (place: Place): Need[] => [onLog("describe", place)],
+  /** The page opens on the records, so the grant that it names also allows reading them. */
+  viewTopic: (place: Place): Need[] => [{
+    question: onLog("describe", place).question,
+    grant: onLog("consume", place).grant,
+  }],
   /** Reading records, jobs or schedules. */
   read: (place: Place): Need[] => [onLog("consume", place)],
   /** Appending a record, or running or removing a schedule. */

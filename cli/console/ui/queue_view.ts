@@ -43,9 +43,6 @@ import {
   pluralize,
 } from "./format.ts";
 
-const LOWER_BOUND_HINT =
-  "A lower bound: the leader has not counted all open jobs yet";
-
 const POLL_INTERVAL_MS = 3_000;
 /** The interval is long because agents audit each denied call. */
 const PARTITION_POLL_INTERVAL_MS = 30_000;
@@ -290,14 +287,17 @@ function Toolbar({ queue, tab, onRequest }: Props) {
         <a href=${formatQueueLink(queue, id)} aria-current=${id === tab
           ? "page"
           : undefined}>
-          <strong title=${formatJobCount(queue, id).endsWith("+")
-            ? LOWER_BOUND_HINT
-            : undefined} class=${jobCount > 0
+          <strong class=${jobCount > 0
             ? { failed: "warn", dead: "bad" }[id as string]
             : ""}>${formatJobCount(queue, id)}</strong>
           ${" "}${label}</a>
       `
     )}</nav>
+    ${tabs.some(([id]) => formatJobCount(queue, id).endsWith("+")) &&
+      html`
+        <p
+          class="quiet">“+” marks a lower bound: the leader has not examined every open job.</p>
+      `}
     <div class="bar">
       <form role="search" aria-label="By ID" onSubmit=${handleSearch}>
         <input type="search" name="job" required data-find

@@ -109,7 +109,8 @@ async function readNewest(
   let rows: readonly Row[] = [];
   let { scannedCount, matchCount, schemas } = INITIAL_PROGRESS;
   let timer = 0;
-  const publish = (kind: "live" | "reconnecting") => {
+  let isCaughtUp = false;
+  const publish = (kind: "reading" | "live" | "reconnecting") => {
     clearTimeout(timer);
     timer = 0;
     onProgress({
@@ -124,7 +125,10 @@ async function readNewest(
   // The server sends no batch for an empty log, so use a timer to move from
   // "reading" to "live". An empty topic yields an empty batch.
   if (source.kind === "log") {
-    timer = setTimeout(() => publish("live"), RENDER_INTERVAL_MS);
+    timer = setTimeout(
+      () => publish(isCaughtUp || scannedCount === 0 ? "live" : "reading"),
+      RENDER_INTERVAL_MS,
+    );
   }
   const tailCount = filter === undefined
     ? LIVE_ROWS_MAX
@@ -136,6 +140,7 @@ async function readNewest(
       signal,
       decodes,
       onReconnect: () => publish("reconnecting"),
+      onCaughtUp: () => isCaughtUp = true,
       // The log is not empty if its first batch waits for the registry.
       onDecode: () => {
         if (scannedCount > 0) return;
@@ -152,7 +157,10 @@ async function readNewest(
       matchCount += matchingRows.length;
       rows = [...matchingRows.slice(-LIVE_ROWS_MAX).reverse(), ...rows]
         .slice(0, LIVE_ROWS_MAX);
-      timer ||= setTimeout(() => publish("live"), RENDER_INTERVAL_MS);
+      timer ||= setTimeout(
+        () => publish(isCaughtUp ? "live" : "reading"),
+        RENDER_INTERVAL_MS,
+      );
     }
   } finally {
     // A pending update would replace the error of a failed read.

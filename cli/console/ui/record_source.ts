@@ -49,6 +49,8 @@ export interface RowOptions extends ReadOptions {
   readonly decodes: boolean;
   /** Called before a batch is decoded, which may wait for the registry. */
   readonly onDecode?: () => void;
+  /** Called when the caller has received the newest record. It may be called again. */
+  readonly onCaughtUp?: () => void;
 }
 
 /** Yields the records of a source in batches, oldest first. A batch may be empty. */
@@ -73,6 +75,8 @@ async function* readLog(
 ): AsyncGenerator<Row[], void, undefined> {
   const request = { log, ...range, batchBytesMax: BATCH_BYTES_MAX };
   let nextOffset = Infinity;
+  // The end at the time of the first batch, since a busy log stays ahead of the read.
+  let endOffset: number | undefined;
   for await (const batch of streamWithResume(request, options)) {
     // JSON has the field of a oneof in place of the oneof.
     const { withheldCount } = batch as { withheldCount?: string };
@@ -80,7 +84,9 @@ async function* readLog(
     const deletedCount = Number(batch.baseOffset) - nextOffset;
     if (deletedCount > 0) options.onOmit?.("deleted", deletedCount);
     nextOffset = getResumeOffset(batch);
+    endOffset ??= Number(batch.nextOffset);
     yield toRows(batch);
+    if (nextOffset >= endOffset) options.onCaughtUp?.();
   }
 }
 
@@ -106,6 +112,7 @@ async function* readTopic(
       })
     );
     if (!batch.isAtEnd) continue;
+    options.onCaughtUp?.();
     if (!isLive) return;
     await sleep(FETCH_PAUSE_MS);
   }

@@ -194,8 +194,9 @@ function Results(props: ResultsProps) {
   const pause = () =>
     setPausedProgress((pausedProgress) => {
       const current = latestProgress.current;
-      return pausedProgress ??
-        (current.state.kind === "live" ? current : undefined);
+      const isMoving = query.start.kind === "newest" &&
+        ["reading", "live"].includes(current.state.kind);
+      return pausedProgress ?? (isMoving ? current : undefined);
     });
   return html`
     <div class="state">
@@ -320,6 +321,9 @@ function renderEmptyState(
 ) {
   if (filterFailure !== undefined) {
     return html`<p>The filter failed, so matching records may be missing.</p>`;
+  }
+  if (scannedCount === 0 && ["offset", "time"].includes(start.kind)) {
+    return html`<p>There is no record at or after this ${start.kind}.</p>`;
   }
   const advice = start.kind === "beginning"
     ? ""

@@ -101,7 +101,20 @@ export function compareNames(a: string, b: string): number {
 
 /** Reports whether a name contains a search text, ignoring case. */
 export function containsText(name: string, search: string): boolean {
-  return name.toLowerCase().includes(search.toLowerCase());
+  return foldCase(name).includes(foldCase(search));
+}
+
+/**
+ * Returns a form of a text for searches that ignore case and Unicode composition.
+ * `toLowerCase` alone does not keep substrings, since its result for "Σ" depends on the
+ * next letter.
+ */
+export function foldCase(text: string): string {
+  return text.normalize("NFD").toLowerCase()
+    .replaceAll("ς", "σ")
+    .replaceAll("ß", "ss")
+    // The lowercase form of the Turkish "İ".
+    .replaceAll("i\u0307", "i");
 }
 
 /** Returns the message of a thrown value. */

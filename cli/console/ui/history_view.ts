@@ -9,7 +9,7 @@ import { formatEventTime, Incident } from "./incident.ts";
 import { usePartitions } from "./partitions.ts";
 import { type Report, useReport } from "./report.ts";
 import { getInputValue, html, renderPollFailure } from "./view.ts";
-import { formatCount } from "./format.ts";
+import { containsText, formatCount } from "./format.ts";
 
 const EVENTS_MAX = 300;
 const NO_INCIDENTS_TEXT =
@@ -26,9 +26,8 @@ export function HistoryView() {
     report,
     locate,
   ]);
-  const needle = search.toLowerCase();
   const matchingLines = allLines.filter(({ text, raw }) =>
-    `${text}\n${raw}`.toLowerCase().includes(needle)
+    containsText(`${text}\n${raw}`, search)
   );
   return html`
     ${renderPollFailure({ data: report, failure })}

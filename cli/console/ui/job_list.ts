@@ -29,7 +29,7 @@ import {
 import type { Job, LogInfo, WireRecord } from "./messages.ts";
 import { type Need, NEEDS, type Reader } from "./needs.ts";
 import { type Locate, usePartitions } from "./partitions.ts";
-import { RecordDetails } from "./record_list.ts";
+import { RecordDetails, renderSchemaMark } from "./record_list.ts";
 import { Row } from "./rows.ts";
 import { hasRegistry } from "./schema_api.ts";
 import { html, renderFailure, renderRegistryHint } from "./view.ts";
@@ -186,7 +186,7 @@ function renderActions(job: Job, queue: Reader, onRequest: Props["onRequest"]) {
 
 function renderPreview(row: Row) {
   const key = row.hasKey && html`<span class="key">${row.key} </span>`;
-  const mark = row.isUndecodable && html`<i class="warn">not decoded </i>`;
+  const mark = renderSchemaMark(row);
   return html`${key}${mark}${row.preview("auto") || "(empty)"}`;
 }
 

@@ -106,9 +106,7 @@ function RecordRow(props: RowProps) {
       <span class="key">${row.formatKey(format)}</span>
       <span class="text">${
         row.isTombstone && html`<i class="quiet">tombstone </i>`
-      }${row.isUndecodable && html`<i class="warn">not decoded </i>`}${
-        row.preview(format)
-      }</span>
+      }${renderSchemaMark(row)}${row.preview(format)}</span>
     </button>
     ${isExpanded && html`<${RecordDetails} ...${props} />`}
   </li>`,
@@ -181,4 +179,10 @@ function highlightJson(text: string): ComponentChild {
     end = match.index + token.length;
   }
   return [...parts, text.slice(end)];
+}
+
+/** Renders a warning if a record does not match the schema that it names. */
+export function renderSchemaMark(row: Row) {
+  if (row.isUndecodable) return html`<i class="warn">not decoded </i>`;
+  return row.isInvalid && html`<i class="warn">invalid </i>`;
 }

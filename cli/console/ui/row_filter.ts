@@ -1,5 +1,5 @@
 /** Searches records for text, and filters them with JavaScript. */
-import { errorMessage, pluralize } from "./format.ts";
+import { errorMessage, foldCase, pluralize } from "./format.ts";
 import { type Row, stripColors } from "./rows.ts";
 
 /** A predicate that reports whether a record should be shown. It may throw. */
@@ -70,12 +70,12 @@ function checkLiterals(code: string): void {
  * escapes of JSON strings, and the white space around JSON's punctuation.
  */
 function createSearch(search: string): (text: string) => boolean {
-  const needle = search.trim().toLowerCase();
+  const needle = foldCase(search.trim());
   if (needle === "") return () => true;
   const isJsonLike = JSON_PUNCTUATION.test(needle);
   const compactNeedle = compactJson(needle);
   const contains = (text: string): boolean => {
-    const lower = text.toLowerCase();
+    const lower = foldCase(text);
     return lower.includes(needle) ||
       isJsonLike && compactJson(lower).includes(compactNeedle);
   };

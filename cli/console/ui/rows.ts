@@ -116,6 +116,13 @@ export class Row {
     );
   }
 
+  /** Whether the key or the value is readable, but violates its schema. */
+  get isInvalid(): boolean {
+    return Object.values(this.decoded).some((result) =>
+      result?.kind === "undecodable" && result.text !== undefined
+    );
+  }
+
   /** Reports whether a header names the schema of the key or the value. */
   hasSchemaHeader(role: FieldRole): boolean {
     return this.#findSchemaHeader(role) !== undefined;

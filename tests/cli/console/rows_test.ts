@@ -84,6 +84,24 @@ Deno.test("createFilter() searches the names and values of headers, and passes t
   }
 });
 
+Deno.test("createFilter() ignores case and Unicode composition in every script", () => {
+  const cases = [
+    ["ΟΔΟΣΑ", "ΟΔΟΣ"],
+    ["οδος", "ΟΔΟΣ"],
+    ["İSTANBUL", "istanbul"],
+    ["Zoe\u0308", "zoë"],
+    ["Zoë", "zoe\u0308"],
+    ["Straße", "STRASSE"],
+  ];
+  for (const [text, search] of cases) {
+    const value = new TextEncoder().encode(text).toBase64();
+    const records = [{ value }, { value: btoa("other") }];
+    const rows = toRows({ baseOffset: "0", appendTimeMs: "0", records });
+    const filter = createFilter({ search, code: "" });
+    assert.deepEqual(rows.map(filter), [true, false], `${search} in ${text}`);
+  }
+});
+
 Deno.test("FilterRun continues after an exception, and says why the filter failed", () => {
   const run = new FilterRun(
     createFilter({ search: "", code: "json.user.id === 7" }),

@@ -110,11 +110,12 @@ export function containsText(name: string, search: string): boolean {
  * next letter.
  */
 export function foldCase(text: string): string {
-  return text.normalize("NFD").toLowerCase()
+  return text.toLowerCase()
     .replaceAll("ς", "σ")
     .replaceAll("ß", "ss")
     // The lowercase form of the Turkish "İ".
-    .replaceAll("i\u0307", "i");
+    .replaceAll("i\u0307", "i")
+    .normalize("NFC");
 }
 
 /** Returns the message of a thrown value. */

@@ -95,7 +95,8 @@ Deno.test("createFilter() ignores case and Unicode composition in every script",
   ];
   for (const [text, search] of cases) {
     const value = new TextEncoder().encode(text).toBase64();
-    const records = [{ value }, { value: btoa("other") }];
+    const records = [value, btoa("other")]
+      .map((value) => ({ key: "", value, headers: [] }));
     const rows = toRows({ baseOffset: "0", appendTimeMs: "0", records });
     const filter = createFilter({ search, code: "" });
     assert.deepEqual(rows.map(filter), [true, false], `${search} in ${text}`);

@@ -195,12 +195,18 @@ export class Printer {
         if (decodedKey instanceof Promise) decodedKey = await decodedKey;
         const preparing = this.#key?.prepare(decodedKey);
         if (preparing !== undefined) await preparing;
-        if (!this.#matchesKey(cursor, decodedKey)) continue;
+        const offset = batch.baseOffset +
+          (batch.offsetDeltas?.[index] ?? index);
+        if (!this.#matchesKey(cursor, decodedKey)) {
+          // A key that does not decode may be the one that the user looks for.
+          const { topic, partition } = batch;
+          const place = { topic, partition, offset };
+          this.#decoder?.reportFailures({ decodedKey }, place);
+          continue;
+        }
         let decodedValue = this.#decodeValue(cursor, batch);
         if (decodedValue instanceof Promise) decodedValue = await decodedValue;
         this.#countRecord();
-        const offset = batch.baseOffset +
-          (batch.offsetDeltas?.[index] ?? index);
         this.#renderRecord(output, {
           batch,
           cursor,

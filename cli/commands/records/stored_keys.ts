@@ -13,7 +13,7 @@ export interface StoredKey {
   readonly needsHeader: boolean;
 }
 
-/** The forms of a key, and the reason why it fits none of the schemas, if so. */
+/** The forms of a key, and the reason why no schema encodes it, if so. */
 export interface StoredKeys {
   readonly keys: readonly StoredKey[];
   readonly mismatch: string | undefined;
@@ -36,7 +36,8 @@ export async function listStoredKeys(
     if (bytes.length === 0 || keys.has(bytes.toBase64())) return;
     keys.set(bytes.toBase64(), { bytes, needsHeader });
   };
-  let mismatch: string | undefined;
+  let mismatch =
+    `the registry has no subject ${topic}-key, so only the plain key was looked up`;
   let hasFit = false;
   for (const encoder of await listEncoders(schemas, `${topic}-key`, choice)) {
     try {

@@ -646,3 +646,21 @@ Deno.test("consume --key finds what produce has written under each version of th
     "0,2,",
   );
 });
+
+Deno.test("consume --key and get say why a key could not be compared", async () => {
+  await using fixture = await Fixture.start();
+  const configs = { "cleanup.policy": "compact" };
+  await fixture.cluster.client.topics.create("lost", { configs });
+  await fixture.cluster.client.topic("lost").produce([
+    { key: frame(99, avroString("anna")), value: "text" },
+  ]);
+  for (const format of ["", " --json", " --raw"]) {
+    const { out, err } = await fixture.run(`consume -t lost -k anna${format}`);
+    assert.equal(out, "");
+    assert.match(err, /the key at offset 0 .*is not decoded: .*schema 99/);
+  }
+  assert.match(
+    await fixture.failure("get -t lost anna"),
+    /no subject lost-key/,
+  );
+});

@@ -51,6 +51,7 @@ testWith(
         await followLink(session);
         await appendOrder(session);
         await correctJob(session);
+        await correctReplacedJob(session);
       });
       await openConsole(cluster, [], async ({ page }) => {
         await open(page, "#topics/orders");
@@ -219,4 +220,27 @@ async function correctJob({ page, cluster }: ConsoleSession) {
   const { state, record } = await getJob();
   assert.equal(state, "ready");
   assert.deepEqual(new Uint8Array(record.value), encodeOrder("Lin"));
+}
+
+/** Checks that an open dialog does not change the job of a new topic with the same name. */
+async function correctReplacedJob({ page, cluster }: ConsoleSession) {
+  await using client = connect(cluster);
+  await addFailedJob(client, "billing", "old");
+  await open(page, "#queues/billing:workers:failed");
+  await page.getByRole("button", { name: "Correct job 0" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Value").fill("corrected");
+  // The page must not notice that the queue is missing for a moment.
+  await page.route("**/proglog.v1.Queues/ListQueues", (route) => route.abort());
+  await cluster.run("topics", "delete", "billing", "--yes");
+  await addFailedJob(client, "billing", "new");
+  await dialog.getByRole("button", { name: "Retry" }).click();
+  await dialog.getByRole("alert").getByText("was replaced").waitFor();
+  const { record } = await client.queues.job({
+    log: "billing",
+    queue: "workers",
+    offset: 0,
+  });
+  assert.equal(new TextDecoder().decode(record.value), "new");
+  await page.unrouteAll();
 }

@@ -1,6 +1,6 @@
 /** API calls that list, retry and discard the jobs of a work queue. */
 import { call } from "./api.ts";
-import type { Job, JobChanges, Queue, Schedule } from "./messages.ts";
+import type { Job, JobChanges, LogInfo, Queue, Schedule } from "./messages.ts";
 import { isUnsupportedCallError, type Tab } from "./queue_list.ts";
 
 /** Identifies a queue by its log and its name. */
@@ -112,6 +112,11 @@ export function getJob(
     offset: letter ?? offset,
     isLetter: letter !== undefined,
   });
+}
+
+/** Fetches the ID of a queue's log, which changes if its topic is deleted and created again. */
+export async function getLogId({ log }: QueueName): Promise<LogInfo["id"]> {
+  return (await call<LogInfo>("proglog.v1.Logs/Describe", { name: log })).id;
 }
 
 /** Fetches the job with an ID, which may be in any partition of the queue's topic. */

@@ -127,5 +127,9 @@ export async function correctJob(
 async function retryDeadJob(request: object): Promise<void> {
   const { changed, skipped } = await call<JobChanges>(RETRY_METHOD, request);
   if (changed.length > 0) return;
-  throw new Error(`Cannot correct the job: ${skipped[0]?.reason}`);
+  throw new Error(
+    `Cannot correct the job: it has changed since you opened it (${
+      skipped[0]?.reason
+    })`,
+  );
 }

@@ -4,6 +4,7 @@ import { formatQueueTitle } from "../../../core/text/vocabulary.ts";
 import {
   changeJobs,
   formatJobState,
+  getLogId,
   type JobAction,
   type JobSelection,
   listOtherQueues,
@@ -20,6 +21,8 @@ import { errorMessage, pluralize } from "./format.ts";
 
 const OPEN_CORRECTION_EFFECT =
   "The job is stopped as a dead job, and then runs with this value and no failed attempts. Later jobs with its key may run first.";
+const REPLACED_MESSAGE =
+  "Nothing was changed: the topic was replaced by a new one with the same name.";
 
 /** An action on one job, or on all jobs of a tab. */
 export interface JobRequest {
@@ -63,8 +66,11 @@ export function JobDialog(props: Props) {
   const [otherQueues, setOtherQueues] = useState<readonly string[]>([]);
   const [failure, setFailure] = useState("");
   const [isBusy, setBusy] = useState(false);
+  /** The ID of the log to which the selected offsets refer. */
+  const [logId, setLogId] = useState<number>();
   useEffect(() => {
     dialog.current?.showModal();
+    getLogId(queue).then(setLogId, showFailure);
     if (props.isCorrection) startCorrection();
     if (!isWholeTab) return;
     selectAllJobs(queue, target)
@@ -89,7 +95,7 @@ export function JobDialog(props: Props) {
   });
   const label = action === "retry" ? "Retry" : "Discard";
   // A correction that has failed to load must not turn into a retry of the former data.
-  const canSubmit = !isBusy && selection !== undefined &&
+  const canSubmit = !isBusy && selection !== undefined && logId !== undefined &&
     (draft !== undefined || !props.isCorrection);
   const effect = draft !== undefined && state !== "dead"
     ? OPEN_CORRECTION_EFFECT
@@ -99,6 +105,7 @@ export function JobDialog(props: Props) {
     if (!canSubmit) return;
     setBusy(true);
     try {
+      if (await getLogId(queue) !== logId) throw new Error(REPLACED_MESSAGE);
       const counts = draft === undefined
         ? await changeJobs(queue, { action, selection, drop })
         : await applyDraft(queue, target as Job, draft);

@@ -1,6 +1,6 @@
 /** The page of one work queue: its jobs by state, or a single job. */
 import type { ComponentChild } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { capitalize } from "../../../core/text/vocabulary.ts";
 import { describeMissingPartitions } from "../../shared/missing_partitions.ts";
 import { call } from "./api.ts";
@@ -75,6 +75,8 @@ function QueuePage({ path }: { readonly path: string }) {
     : id !== "" || /^\d+$/.test(target)
     ? undefined
     : "open";
+  // A request must not apply to a new queue with the same name.
+  useEffect(() => setRequest(undefined), [queue === undefined]);
   const handleJobDialogClose = (result: ActionResult | undefined) => {
     setRequest(undefined);
     if (result !== undefined) setResult({ ...result, path });

@@ -256,8 +256,9 @@ async function findPlan(
 function describeSelector(selector: SchemaSelector): string {
   const message = selector.message ? `#${selector.message}` : "";
   if ("id" in selector) return `schema ${selector.id}${message}`;
-  const version = selector.version === undefined ? "" : `:${selector.version}`;
-  return `subject ${selector.subject}${version}${message}`;
+  const { subject, version } = selector;
+  const prefix = version === undefined ? "" : `version ${version} of `;
+  return `${prefix}subject ${subject}${message}`;
 }
 
 /** Reports whether a record has a key, or a value that is not that of a tombstone. */

@@ -4,6 +4,7 @@ import {
   findOwningGroup,
   parseCursorName,
 } from "../../../core/text/vocabulary.ts";
+import { isDenied } from "./api.ts";
 import { listCursors, toLag } from "./cursor_list.ts";
 import { compareNames } from "./format.ts";
 import { describeState, listGroups } from "./group_list.ts";
@@ -54,7 +55,14 @@ export function useReaders(topic: string): PollState<readonly TrackedReader[]> {
     const [groups, cursors] = await Promise.all([
       listGroups(topic),
       listCursors(resolver),
-    ]);
+    ]).catch((cause) => {
+      // A listing omits what the user may not see. It is denied only without any grant.
+      if (!isDenied(cause)) throw cause;
+      throw new Error(
+        "To see groups and cursors, you need a grant such as consume:TOPIC.",
+        { cause },
+      );
+    });
     const readers = toReaders({ groups, cursors }, topic);
     return latest.current = trackReaders(latest.current, readers);
   };

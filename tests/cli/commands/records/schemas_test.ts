@@ -328,7 +328,7 @@ Deno.test("produce encodes JSON with a registered schema", async (t) => {
       await fixture.output(`${produce} none text`);
       assert.match(
         await fixture.failure(`${produce} shop:2 {}`),
-        /has no subject shop:2/,
+        /has no version 2 of subject shop/,
       );
       assert.match(
         await fixture.failure(`${produce} shop --schema-registry none {}`),

@@ -86,13 +86,27 @@ export function transactCommand(): AnyCommand {
       });
       // After a duplicate, the generated IDs are not those of the stored jobs.
       if (result.duplicate) return;
-      const addedIds = new Set(
-        result.jobIds?.filter((_, n) => result.added?.[n]),
-      );
-      for (const id of new Set(result.jobIds)) {
-        printEscaped(`job ${id} ${addedIds.has(id) ? "added" : "exists"}`);
-      }
+      for (const line of formatJobs(transaction, result)) printEscaped(line);
     });
+}
+
+/** Returns a line for each job. It names the topic if another topic has a job with the same ID. */
+function formatJobs(
+  { appends = [] }: Transaction,
+  { jobIds = [], added = [] }: TransactionResult,
+): string[] {
+  const jobs = appends
+    .flatMap(({ log, topic, newJobs = [] }) =>
+      newJobs.map(() => log || topic || DEFAULT_LOG)
+    )
+    .map((target, n) => ({ target, id: jobIds[n], isAdded: added[n] }));
+  return [...Map.groupBy(jobs, ({ id }) => id)].flatMap(([id, namesakes]) => {
+    const byTarget = Map.groupBy(namesakes, ({ target }) => target);
+    return Array.from(byTarget, ([target, repeats]) => {
+      const outcome = repeats.some((job) => job.isAdded) ? "added" : "exists";
+      return `job ${id} ${outcome}${byTarget.size > 1 ? ` in ${target}` : ""}`;
+    });
+  });
 }
 
 /** Applies a transaction, and warns of each log that is only partition 0 of a topic. */

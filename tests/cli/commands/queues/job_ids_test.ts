@@ -106,6 +106,18 @@ Deno.test("produce --job-id-field adds each ID once, and does not round integers
     }
   }));
 
+Deno.test("transact reports an ID that several topics share for each topic", () =>
+  withMail(async ({ run }) => {
+    await run("topics create shipping");
+    await run("produce -t shipping --job-id a x");
+    const newJobs = [{ id: "a", data: 1 }];
+    const appends = ["mail", "shipping"].map((topic) => ({ topic, newJobs }));
+    assert.equal(
+      (await run("transact", { input: JSON.stringify({ appends }) })).out,
+      "job a added in mail\njob a exists in shipping\n",
+    );
+  }));
+
 Deno.test("transact adds jobs by ID", () =>
   withMail(async ({ run, json }) => {
     const input = `{"appends": [{"topic": "mail", "new_jobs": [

@@ -12,11 +12,11 @@ import {
 import type { FieldRole, SchemaIdentity } from "../../schemas/types.ts";
 import { isUuid } from "../../schemas/uuid.ts";
 
-/** What a JSON record says about its key or value. */
+/** The origin of the key or value of a JSON record. */
 export type FieldOrigin =
-  /** It is JSON text that was decoded with this schema. */
+  /** JSON text that was decoded with this schema. */
   | SchemaIdentity
-  /** It is binary or did not decode, and keeps its bytes. */
+  /** Binary or undecodable data, which keeps its bytes. */
   | "bytes"
   /** A consumer has printed it without a schema. */
   | "consumed";

@@ -22,7 +22,7 @@ const REFRESH_INTERVAL_MS = 3_000;
 /** Whether the user has a set of permissions. */
 export interface Verdict {
   readonly kind: "allowed" | "denied" | "pending";
-  /** What a denied user lacks, such as "Needs `consume:orders`". Otherwise it is empty. */
+  /** The missing grant, such as "Needs `consume:orders`". It is empty if none is missing. */
   readonly note: string;
 }
 

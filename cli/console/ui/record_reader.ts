@@ -38,7 +38,7 @@ export interface Query {
   readonly decodes: boolean;
 }
 
-/** What a read has found out about the schemas of the records that it has scanned. */
+/** A summary of the schemas of the records that a read has scanned. */
 interface SchemaSummary {
   /** Whether a value seems to name a schema. */
   readonly hasFramedValues: boolean;

@@ -1,4 +1,4 @@
-/** Tests what a user without the permission `describe-configs` is told about settings. */
+/** Tests the output of `describe` for a user without the permission `describe-configs`. */
 import { withSecureCluster } from "../../support/secure_cluster.ts";
 
 Deno.test("describe does not report defaults in place of hidden settings", () =>

@@ -340,3 +340,6 @@ export const IDEMPOTENCY_TTL_MAX_MS = 30 * 24 * 3_600_000;
 
 /** Maximum size of a request to log in, which a client sends before it is authenticated. */
 export const LOGIN_BYTES_MAX = 4 * 1024;
+
+/** Maximum length of a key, value, result, reason or stack in a listing of jobs or schedules. */
+export const JOB_PREVIEW_BYTES = 256;

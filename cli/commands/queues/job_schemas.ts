@@ -1,6 +1,6 @@
 /** Decodes the records of listed jobs, and encodes the corrected value of a job. */
 import { equalBytes } from "../../../core/bytes/bytes.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { NewRecord } from "../../../core/log/record/record.ts";
 import type { JobInfo, ProglogClient } from "../../../net/client/mod.ts";
 import type { RegistryCommand } from "../../options/registry_options.ts";
@@ -10,14 +10,28 @@ import {
   type DecodedFields,
   RecordDecoder,
   toDisplayBytes,
+  TRUNCATED,
 } from "../records/record_decoder.ts";
 import { findTopicOfLog, RecordEncoder } from "../records/record_encoder.ts";
 import { RegistryHint, withSchemas } from "../records/registry.ts";
 import type { SchemaChoice } from "../records/schema_options.ts";
 import type { LogSelection } from "./left_jobs.ts";
 
-/** A function that prepares jobs for printing. */
-export type JobDecoder = (jobs: readonly JobInfo[]) => Promise<DecodedJob[]>;
+/** The size of the largest value that a listing fetches in order to decode it. */
+const LISTED_BYTES_MAX = 64 * 1024;
+
+/** The queue from which a listing has only the start of each record. */
+interface ListedQueue {
+  readonly client: ProglogClient;
+  readonly log: string;
+  readonly queue: string;
+}
+
+/** A function that prepares jobs for printing. Without `listed`, their records must be whole. */
+export type JobDecoder = (
+  jobs: readonly JobInfo[],
+  listed?: ListedQueue,
+) => Promise<DecodedJob[]>;
 
 /** A job whose record has its key and value as JSON text, if they decode. */
 export type DecodedJob = JobInfo & DecodedFields;
@@ -31,18 +45,46 @@ export function withJobDecoder(
   return withSchemas(command, (schemas) => {
     const decoder = schemas && new RecordDecoder(schemas);
     const hint = new RegistryHint(command);
-    const decodeJob = async (job: JobInfo): Promise<DecodedJob> => {
+    const decodeJob = async (
+      job: JobInfo,
+      listed?: ListedQueue,
+    ): Promise<DecodedJob> => {
       const { record, offset } = job;
       if (record !== undefined) hint.check(record);
       if (record === undefined || decoder === undefined) return job;
-      const decoded = await decoder.decode(record);
+      const decoded = listed === undefined
+        ? await decoder.decode(record)
+        : await decoder.decodePreview(record);
+      if (listed !== undefined && Object.values(decoded).includes(TRUNCATED)) {
+        const whole = await fetchWholeJob(listed, job);
+        if (whole?.record) return await decodeJob(whole);
+      }
       if (!json) decoder.reportFailures(decoded, { offset });
       const key = toDisplayBytes(record.key, decoded.decodedKey);
       const value = toDisplayBytes(record.value, decoded.decodedValue);
       return { ...job, ...decoded, record: { ...record, key, value } };
     };
-    return use((jobs) => Array.fromAsync(jobs, decodeJob));
+    return use((jobs, listed) =>
+      Array.fromAsync(jobs, (job) => decodeJob(job, listed))
+    );
   });
+}
+
+/** Returns a listed job with its whole record, unless that is large or no longer exists. */
+async function fetchWholeJob(
+  { client, log, queue }: ListedQueue,
+  job: JobInfo,
+): Promise<JobInfo | undefined> {
+  if (job.valueBytes > LISTED_BYTES_MAX) return undefined;
+  const offset = job.letter ?? job.offset;
+  const isLetter = job.letter !== undefined;
+  try {
+    const whole = await client.queues.job({ log, queue, offset, isLetter });
+    return { ...job, record: whole.record, valueBytes: whole.valueBytes };
+  } catch (error) {
+    if (isProglogError(error, "not_found")) return undefined;
+    throw error;
+  }
 }
 
 /**

@@ -202,7 +202,7 @@ async function decodeSchedules(
     const { key = EMPTY_BYTES, value = EMPTY_BYTES } = schedule;
     return {
       ...schedule,
-      ...await decoder.decode({ key, value, headers: [] }),
+      ...await decoder.decodePreview({ key, value, headers: [] }),
     };
   });
 }

@@ -409,7 +409,9 @@ async function showJobs(
         ? `${query.emptyMessage} in ${describePartition(place)}`
         : query.emptyMessage;
       const stored = await listJobs(client, info, query);
-      const listing = { ...stored, jobs: await decode(stored.jobs) };
+      const { log, queue } = info;
+      const jobs = await decode(stored.jobs, { client, log, queue });
+      const listing = { ...stored, jobs };
       const isTable = !options.json && listing.jobs.length > 0;
       const logs = isTable
         ? await describeJobLogs(client, info, listing.jobs)

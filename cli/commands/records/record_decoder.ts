@@ -1,4 +1,5 @@
 /** Decodes the keys and values of records with a schema registry, for printing and commands. */
+import { JOB_PREVIEW_BYTES } from "../../../core/limits.ts";
 import {
   EMPTY_KEY_FLAG,
   type RecordHeader,
@@ -14,6 +15,12 @@ import { printNotice } from "../../terminal/output.ts";
 /** Maximum number of notices about undecodable records. */
 const NOTICES_MAX = 10;
 const utf8 = new TextEncoder();
+
+/** The result for a key or value that names a schema, but may be incomplete. */
+export const TRUNCATED: DecodeResult = {
+  kind: "undecodable",
+  reason: `the listing has only its first ${JOB_PREVIEW_BYTES} bytes`,
+};
 
 /** The results of decoding a record. A missing key and a tombstone's value have none. */
 export interface DecodedFields {
@@ -60,6 +67,22 @@ export class RecordDecoder {
       decodedValue: hasValue
         ? await this.decodeField({ role: "value", bytes: value, headers })
         : undefined,
+    };
+  }
+
+  /**
+   * Decodes the record of a listed job or schedule. A field that may be truncated has the
+   * result `TRUNCATED`, since a prefix of a Protobuf message can be valid, with other values.
+   */
+  async decodePreview(record: StoredRecord): Promise<DecodedFields> {
+    const { decodedKey, decodedValue } = await this.decode(record);
+    const qualify = (bytes: Uint8Array, result: DecodeResult | undefined) =>
+      bytes.length >= JOB_PREVIEW_BYTES && result?.kind !== "plain"
+        ? TRUNCATED
+        : result;
+    return {
+      decodedKey: qualify(record.key, decodedKey),
+      decodedValue: qualify(record.value, decodedValue),
     };
   }
 

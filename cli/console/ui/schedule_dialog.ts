@@ -1,4 +1,5 @@
 /** The dialog that shows a schedule, and asks for confirmation before it is run or removed. */
+import { JOB_PREVIEW_BYTES } from "../../../core/limits.ts";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { errorMessage, formatDuration, formatTime } from "./format.ts";
 import { removeSchedule, runSchedule } from "./job_api.ts";
@@ -7,9 +8,6 @@ import type { Schedule } from "./messages.ts";
 import { Row } from "./rows.ts";
 import { decodeRows, hasRegistry } from "./schema_api.ts";
 import { html, renderProperties } from "./view.ts";
-
-/** The number of bytes of a schedule's data that a listing has. */
-const PREVIEW_BYTES_MAX = 256;
 
 const CHANGES = {
   run: {
@@ -57,7 +55,7 @@ export function ScheduleDialog({ action, schedule, topic, onClose }: Props) {
   useEffect(() => {
     dialog.current?.showModal();
     // A value that the listing has truncated cannot be decoded.
-    if (!row || row.sizeBytes >= PREVIEW_BYTES_MAX || !hasRegistry()) return;
+    if (!row || row.sizeBytes >= JOB_PREVIEW_BYTES || !hasRegistry()) return;
     decodeRows(topic, [row]).then(
       ([decoded]) => setRow(decoded),
       (error) => setFailure(errorMessage(error)),
@@ -125,9 +123,9 @@ function renderDetails(info: Schedule, topic: string, row: Row | undefined) {
 }
 
 function renderData(row: Row) {
-  const label = row.sizeBytes < PREVIEW_BYTES_MAX
+  const label = row.sizeBytes < JOB_PREVIEW_BYTES
     ? "Data"
-    : `Data (the first ${PREVIEW_BYTES_MAX} bytes)`;
+    : `Data (the first ${JOB_PREVIEW_BYTES} bytes)`;
   return html`
     <p class="quiet">${label}</p>
     <pre class="data" tabindex="0">${row.fullText("auto") || "(empty)"}</pre>

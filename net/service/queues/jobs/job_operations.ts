@@ -1,4 +1,5 @@
 /** The operations with which an operator inspects and repairs jobs. */
+import { JOB_PREVIEW_BYTES } from "../../../../core/limits.ts";
 import { isCold } from "../../../../core/cold_read.ts";
 import {
   isProglogError,
@@ -45,8 +46,6 @@ import {
 
 const PAGE_SIZE_DEFAULT = 100;
 const PAGE_SIZE_MAX = 1_000;
-/** Maximum length of a key, value, result, reason or stack in a listing. */
-const PREVIEW_BYTES = 256;
 
 /** The operations with which an operator inspects and repairs jobs. */
 export interface JobOperations {
@@ -192,8 +191,8 @@ function summarize(job: InspectedJob) {
   const { record, reason, result, stack } = job;
   return {
     ...job,
-    reason: reason.slice(0, PREVIEW_BYTES).toWellFormed(),
-    stack: stack?.slice(0, PREVIEW_BYTES).toWellFormed(),
+    reason: reason.slice(0, JOB_PREVIEW_BYTES).toWellFormed(),
+    stack: stack?.slice(0, JOB_PREVIEW_BYTES).toWellFormed(),
     result: result && copyStart(result),
     valueBytes: record?.value.length,
     // After a restore, only the timestamp shows when the job was added.
@@ -208,7 +207,7 @@ export function toPreview({ key, value }: NewRecord) {
 
 /** Copies the start of some bytes, so that the read buffer can be freed. */
 function copyStart(bytes: Uint8Array): Uint8Array {
-  return new Uint8Array(bytes.subarray(0, PREVIEW_BYTES));
+  return new Uint8Array(bytes.subarray(0, JOB_PREVIEW_BYTES));
 }
 
 function formatPageToken(range: PageRange | undefined): string {

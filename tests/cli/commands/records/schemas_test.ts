@@ -664,3 +664,34 @@ Deno.test("consume --key and get say why a key could not be compared", async () 
     /no subject lost-key/,
   );
 });
+
+Deno.test("queues never decodes the truncated record of a listing", async () => {
+  await using fixture = await Fixture.start();
+  const schema =
+    'syntax="proto3"; message O { string note = 1; int32 amount = 2; }';
+  fixture.registry.register("cut-value", schema, { format: "PROTOBUF" });
+  fixture.registry.register("cut-key", '"string"');
+  await fixture.output("topics create cut");
+  await fixture.output("queues set cut");
+  // The first 256 bytes end after "note", so they are a valid message.
+  const value = JSON.stringify({ note: "n".repeat(247), amount: 500 });
+  const key = "k".repeat(300);
+  const huge = JSON.stringify({ note: "n".repeat(100_000), amount: 1 });
+  await fixture.output(`produce -t cut -k ${key} ${value}`);
+  await fixture.output(`produce -t cut ${huge}`);
+  const check = async (command: string) => {
+    const out = await fixture.output(`queues ${command} cut --json`);
+    assert.match(out, /amount\\":500/);
+    assert.ok(out.includes(key));
+    assert.match(out, /only its first 256 bytes/);
+    assert.doesNotMatch(out, /amount\\":0|does not fit/);
+  };
+  await check("jobs");
+  await fixture.output("queues discard cut 0 1 --yes");
+  await check("failures");
+
+  await fixture.output(`queues schedule cut s ${value} --every 24h -k ${key}`);
+  const out = await fixture.output("queues schedule cut --json");
+  assert.equal(out.match(/only its first 256 bytes/g)?.length, 2);
+  assert.doesNotMatch(out, /amount/);
+});

@@ -369,9 +369,12 @@ class Impact {
         }
       }
     }
+    const isInvented = selector.isPrefix || selector.log?.isPrefix;
+    const suffix = isInvented ? " (an example of a future name)" : "";
     for (const [subject, count] of counts) {
       yield;
-      if (count === 0) yield* describe(subject, toSample(selector));
+      if (count > 0) continue;
+      yield* describe(subject, toSample(selector)).map((note) => note + suffix);
     }
   }
 

@@ -88,6 +88,14 @@ Deno.test("every removal reports the access that remains", () =>
     assert.deepEqual((await call("change", { changes }, "manager")).notes, []);
   }));
 
+Deno.test("a note says if its resource does not exist", () =>
+  withCluster(async ({ change }) => {
+    await change(put(grant("allow sam consume:*")));
+    assert.deepEqual(await change(put(grant("deny sam consume:hr-*"))), [
+      "sam loses consume:hr-x (an example of a future name)",
+    ]);
+  }));
+
 Deno.test("every denial reports what it breaks", () =>
   withCluster(async ({ change }) => {
     await change(

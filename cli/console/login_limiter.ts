@@ -11,9 +11,9 @@ import { MINUTE_MS, SECOND_MS } from "../../core/timing/time.ts";
 
 const WINDOW_MS = MINUTE_MS;
 /** Maximum number of failures in a window for one name from one address. */
-export const NAME_FAILURES_MAX = 5;
+const NAME_FAILURES_MAX = 5;
 /** Maximum number of failures in a window from one address, which an office may share. */
-export const ADDRESS_FAILURES_MAX = 30;
+const ADDRESS_FAILURES_MAX = 30;
 const WINDOWS_MAX = 20_000;
 
 /** The failed and the running attempts since the first of them. */

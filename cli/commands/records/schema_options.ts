@@ -57,7 +57,7 @@ export function checkSchemaOptions(
 }
 
 /** Parses "none", or an ID, a GUID or SUBJECT[:VERSION] that may be followed by #MESSAGE. */
-export function parseSchemaChoice(text: string): Parsed<SchemaChoice> {
+function parseSchemaChoice(text: string): Parsed<SchemaChoice> {
   const value = text === "none" ? text : parseSelector(text);
   if (value !== undefined) return { ok: true, value };
   const message =

@@ -101,7 +101,7 @@ export function parseBytes(json: JsonValue, path: FieldPath): Uint8Array {
 }
 
 /** Returns the text of a number, which ProtoJSON allows to be quoted. */
-export function getNumberText(json: JsonValue): string | undefined {
+function getNumberText(json: JsonValue): string | undefined {
   if (json instanceof JsonNumber) return json.text;
   return typeof json === "string" && isDecimalText(json) ? json : undefined;
 }

@@ -42,9 +42,9 @@ import {
 } from "./credentials.ts";
 
 /** How long a session lasts without a renewal. */
-export const SESSION_IDLE_MS = HOUR_MS;
+const SESSION_IDLE_MS = HOUR_MS;
 /** How long after the login a session can last. */
-export const SESSION_LIFETIME_MS = 12 * HOUR_MS;
+const SESSION_LIFETIME_MS = 12 * HOUR_MS;
 
 /** Maximum size of a secret. HKDF cannot derive a mask of any length. */
 const SECRET_BYTES_MAX = 4_096;

@@ -2,7 +2,7 @@
  * The entry point of the console page. It renders the header with the cluster's
  * health, and routes to a view based on the URL fragment.
  */
-import { render } from "preact";
+import { options, render } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { AccessView } from "./access_view.ts";
 import { type ClusterChange, useCluster } from "./cluster_state.ts";
@@ -139,6 +139,10 @@ function renderView(
       return html`<${OverviewView} ...${props} />`;
   }
 }
+
+// Effects and their cleanups run directly after a render. By default they wait for the next
+// paint, so a timer or an event could act on the state that the render has replaced.
+options.requestAnimationFrame = queueMicrotask;
 
 render(
   html`

@@ -4,6 +4,9 @@ import { chromium } from "../interop/programs.ts";
 import { testWith } from "../support/requirements.ts";
 import { withConsole } from "./support/console_page.ts";
 
+/** Keeps a busy machine from causing an election, which would change the finding. */
+const STABLE_LEADER = { args: () => ["--election-timeout=5s"] };
+
 testWith(
   chromium(),
   "the console's header reports a leader that Kafka clients cannot reach",
@@ -23,5 +26,5 @@ testWith(
       await cluster.run("cluster", "transfer-leader", "--to", follower);
       await header.getByText("All 3 nodes are up").waitFor();
       await cluster.run("status", "--check");
-    }),
+    }, STABLE_LEADER),
 );

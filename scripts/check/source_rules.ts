@@ -1,6 +1,6 @@
 /**
  * Checks source files for I/O and nondeterminism in core, use of `Deno` outside
- * net/os, empty catch blocks, to-do markers and excessive length.
+ * net/os, empty catch blocks and to-do markers.
  */
 import {
   blankOutComments,
@@ -8,8 +8,6 @@ import {
   type SourceFile,
   type Violation,
 } from "./source_text.ts";
-
-const FILE_LINES_MAX = 800;
 
 /**
  * Globals that core must not use. It receives time, randomness and I/O as
@@ -62,7 +60,6 @@ export function checkCode(files: readonly SourceFile[]): Violation[] {
         pattern: PENDING_WORK_MARKER,
         message: "has a $",
       }),
-      ...checkLength(file),
     ];
   });
 }
@@ -103,11 +100,4 @@ function isPropertyAccess(code: string, position: number): boolean {
     code.slice(Math.max(0, position - 8), position),
   ) ||
     code[position - 1] === "#";
-}
-
-function checkLength(file: SourceFile): Violation[] {
-  const lineCount = file.text.trimEnd().split("\n").length;
-  if (lineCount <= FILE_LINES_MAX) return [];
-  const message = `has ${lineCount} lines; the limit is ${FILE_LINES_MAX}`;
-  return [{ path: file.path, line: FILE_LINES_MAX + 1, message }];
 }

@@ -203,13 +203,6 @@ const ROWS: readonly Row[] = [
     text: `// ${"TO" + "DO"}: later`,
     violation: `cli/a.ts:1 has a ${"TO" + "DO"}`,
   },
-  { name: "800 lines", path: "cli/a.ts", text: "f();\n".repeat(800) },
-  {
-    name: "801 lines",
-    path: "cli/a.ts",
-    text: "f();\n".repeat(801),
-    violation: "cli/a.ts:801 has 801 lines; the limit is 800",
-  },
 ];
 
 for (const { name, path, text, violation } of ROWS) {

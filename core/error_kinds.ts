@@ -33,6 +33,7 @@ export type ErrorKind =
   | "cluster_replaced"
   | "command_overdue"
   | "config"
+  | "confirmation_required"
   | "connection_blocked"
   | "console_address"
   | "copy"

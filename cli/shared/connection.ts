@@ -71,15 +71,12 @@ export async function withClient<T>(
 
 /**
  * Returns the client options with which a command reports a raise of the feature
- * level. It asks first under the same conditions as for a plan.
+ * level. At a terminal, it asks first.
  */
 export function createLevelRaiseHooks(
-  { json, isDryRun, isConfirmed }: Pick<
-    ClientOptions,
-    "json" | "isDryRun" | "isConfirmed"
-  >,
+  { isDryRun, isConfirmed }: Pick<ClientOptions, "isDryRun" | "isConfirmed">,
 ): Pick<ConnectOptions, "onFeatureLevelRaise" | "confirmFeatureLevelRaise"> {
-  const mayAsk = !json && !isDryRun && !isConfirmed && isTerminal("stdin");
+  const mayAsk = !isDryRun && !isConfirmed && TERMINAL_PROMPTER.isInteractive;
   let printedLevel = 0;
   return {
     onFeatureLevelRaise: (raise) => {
@@ -114,7 +111,6 @@ function printLevelRaise(raise: FeatureLevelRaise): void {
 }
 
 async function confirmLevelRaise(raise: FeatureLevelRaise): Promise<void> {
-  if (!TERMINAL_PROMPTER.isInteractive) return;
   const lines = [
     `this command ${describeLevelRaise(raise)}`,
     `Raise the feature level, and give up the rollback to those versions?`,

@@ -13,6 +13,7 @@ import {
 } from "../options/commander.ts";
 import { NO_EFFECT } from "../../core/cluster/retention/plan.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { escapeInvisible } from "../../core/names.ts";
 import type {
   Mode,
   Plan,
@@ -21,7 +22,12 @@ import type {
 } from "../../net/client/mod.ts";
 import { withClient } from "./connection.ts";
 import { type ClientValues, readClientOptions } from "../options/options.ts";
-import { printEscaped, printJson, toPlainJson } from "../terminal/output.ts";
+import {
+  printError,
+  printEscaped,
+  printJson,
+  toPlainJson,
+} from "../terminal/output.ts";
 import { formatTable } from "../text/table.ts";
 import { askYesOrNo, type Prompter, TERMINAL_PROMPTER } from "./prompt.ts";
 import { formatFaultTolerance, formatRecordCount } from "../text/units.ts";
@@ -60,7 +66,7 @@ type DryRunValues = OptionsOf<typeof dryRunOptions>;
 function planOptions() {
   return dryRunOptions().option(
     "--yes",
-    "skip the confirmation prompt, which appears only on a terminal",
+    "confirm a change that loses something, instead of being asked",
     false,
   );
 }
@@ -81,9 +87,7 @@ export function readMode(command: CommandWith<DryRunValues>): Mode {
 }
 
 /**
- * Shows the plan of a destructive change and prompts for confirmation. Throws
- * `cancelled` unless the user confirms. There is no prompt in scripts, or with
- * --yes, --json or --dry-run.
+ * Requires consent to a plan that loses something. See {@link confirm}.
  */
 export async function confirmPlan(
   command: PlanCommand,
@@ -151,7 +155,6 @@ export async function confirmChange(
   prompter: Prompter = TERMINAL_PROMPTER,
 ): Promise<void> {
   const options = readClientOptions(command);
-  if (options.json) return;
   await confirm(command, async () => {
     const lines = await withClient(options, fetchLines);
     // A pasted command may lack the flags of the cluster that it was meant for.
@@ -160,16 +163,29 @@ export async function confirmChange(
   }, prompter);
 }
 
-/** Prompts like `confirmChange`, for a command that has no client. */
+/**
+ * Requires consent to a change that loses something: --yes, or an answer at a terminal.
+ * Without either, it prints the change to stderr and throws `cancelled`. `describe`
+ * returns lines that end with a question, or no lines if the change loses nothing.
+ */
 export async function confirm(
   command: CommandWith<PlanValues>,
   describe: () => readonly string[] | Promise<readonly string[]>,
   prompter: Prompter = TERMINAL_PROMPTER,
 ): Promise<void> {
   const { dryRun, yes } = command.opts();
-  if (dryRun || yes || !prompter.isInteractive) return;
+  if (dryRun || yes) return;
   const lines = await describe();
-  if (lines.length === 0 || await askYesOrNo(prompter, lines)) return;
+  if (lines.length === 0) return;
+  if (!prompter.isInteractive) {
+    for (const line of lines.slice(0, -1)) printError(escapeInvisible(line));
+    throw new ProglogError(
+      "cancelled",
+      "Nothing was changed, because this change needs --yes or an answer at a terminal",
+      { details: { kind: "confirmation_required" } },
+    );
+  }
+  if (await askYesOrNo(prompter, lines)) return;
   throw new ProglogError("cancelled", "Nothing was changed", {
     details: { kind: "not_confirmed" },
   });
@@ -193,16 +209,17 @@ export function omitRemark(plan: Plan, remark: string): Plan {
 }
 
 /**
- * Reports whether a plan needs confirmation. Rewinding a cursor needs none,
- * because it only causes records to be delivered again.
+ * Reports whether a plan loses something: records, a voter, or the position of a reader.
+ * A move that skips nothing at most delivers records again.
  */
-function needsConfirmation(
-  { records, voters, cursors, isDestructive = false }: ConfirmablePlan,
-): boolean {
+function needsConfirmation(plan: ConfirmablePlan): boolean {
+  const { records, voters, cursors, isDestructive = false } = plan;
   return isDestructive || records > 0 || voters !== undefined ||
-    cursors.some(({ fromOffset, toOffset, repeated, skipped }) =>
-      toOffset >= fromOffset || repeated === 0 || skipped > 0
-    );
+    cursors.some(({ skipped }) => skipped > 0 || !isMove(plan));
+}
+
+function isMove({ change }: Plan): boolean {
+  return change.startsWith("move ");
 }
 
 /** The options for the text of a plan. */
@@ -272,7 +289,7 @@ export function formatPlan(plan: Plan, style: PlanStyle = {}): string[] {
 /** Returns the first line of a plan, which does not claim a deletion or a move that it lacks. */
 function formatHeadline(plan: Plan): string {
   const { done, records, refusal } = plan;
-  const isNeedless = plan.change.startsWith("move ")
+  const isNeedless = isMove(plan)
     ? keepsPositions(plan)
     : plan.change.startsWith("change ") && plan.isUnchanged;
   if (isNeedless && !refusal) {

@@ -1,15 +1,12 @@
 /** Asks the user at a terminal to confirm a change. */
 import { escapeInvisible } from "../../core/names.ts";
-import { getProgramArguments } from "../../net/os/process.ts";
-import { walkAncestors } from "../../net/os/process_table.ts";
 import { isTerminal, promptLine } from "../../net/os/terminal.ts";
-import { isInteractiveCommand } from "./interactive_command.ts";
 
 /**
  * An interface for prompting the user, so that tests can supply the replies.
  */
 export interface Prompter {
-  /** Whether a user is present to respond. */
+  /** Whether a question can be asked. It never decides what a command means. */
   readonly isInteractive: boolean;
   /**
    * Prints a question and returns the line that the user typed, or undefined at
@@ -18,11 +15,10 @@ export interface Prompter {
   prompt(question: string): Promise<string | undefined>;
 }
 
-/** The prompter of the process's terminal. A script is never interactive. */
+/** The prompter of the process's terminal. */
 export const TERMINAL_PROMPTER: Prompter = {
   get isInteractive() {
-    return isTerminal("stdin") && isTerminal("stderr") &&
-      isInteractiveCommand(walkAncestors(), getProgramArguments());
+    return isTerminal("stdin") && isTerminal("stderr");
   },
   prompt: promptLine,
 };

@@ -318,6 +318,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   no_quorum: "Start them or repair their network",
   not_a_backup:
     "Specify a file written by `proglog backup take`, uncompressed or compressed with gzip",
+  confirmation_required: "Check the plan, and repeat the command with --yes",
   not_confirmed: "Enter y to confirm, or add --yes",
   other_version:
     "Use the same version as the nodes; `proglog --version` prints the version of this program",

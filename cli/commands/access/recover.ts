@@ -83,10 +83,7 @@ export function recoverCommand(): AnyCommand {
         tls: await getNodeCertificate(options.tlsCaFile, issuer),
         timeoutMs: options.timeout,
         clusterId: options.clusterId,
-        ...createLevelRaiseHooks({
-          json: options.json,
-          isDryRun: options.dryRun,
-        }),
+        ...createLevelRaiseHooks({ isDryRun: options.dryRun }),
       });
       const result = await client.access.recover({
         subject,

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Command } from "commander";
 import { addClientOptions } from "../../../cli/options/options.ts";
 import { addPlanOptions, confirmPlan } from "../../../cli/shared/plan.ts";
+import { isProglogError } from "../../../core/errors.ts";
 import type { Plan } from "../../../net/client/mod.ts";
 
 const EMPTY_PLAN: Plan = {
@@ -29,7 +30,7 @@ const CURSOR = {
 
 /**
  * Runs the confirmation. Returns the prompt, "none" if there was none, or the
- * error message if it was declined.
+ * kind of the error if the change was not confirmed.
  */
 async function runPrompt(
   { plan = DELETE_PLAN, reply = "y", args = [], isInteractive = true }: {
@@ -53,8 +54,8 @@ async function runPrompt(
     });
     return question;
   } catch (error) {
-    assert.ok(error instanceof Error);
-    return error.message;
+    assert.ok(isProglogError(error, "cancelled"));
+    return `${error.details.kind}`;
   }
 }
 
@@ -64,24 +65,47 @@ Deno.test("confirmPlan() shows the plan, and cancels unless the user confirms", 
     "in the cluster at 127.0.0.1:8400:\nwould delete log payments\nwould delete 3,000,000 records, about 1.2 GB\nDelete log payments? [y/N] ",
   );
   for (const reply of ["", "n", "nyes", "end of input"]) {
-    assert.equal(await runPrompt({ reply }), "Nothing was changed", reply);
+    assert.equal(await runPrompt({ reply }), "not_confirmed", reply);
   }
 });
 
-Deno.test("confirmPlan() does not prompt in a script, with --yes, --json or --dry-run, or if nothing is lost", async () => {
-  const rewind = { ...EMPTY_PLAN, cursors: [CURSOR], cursorCount: 1 };
+Deno.test("confirmPlan() fails if a plan loses something and it cannot ask", async () => {
+  for (const args of [[], ["--json"]]) {
+    const result = await runPrompt({ args, isInteractive: false });
+    assert.equal(result, "confirmation_required");
+  }
+});
+
+Deno.test("confirmPlan() asks with --json", async () => {
+  const result = await runPrompt({ args: ["--json"], reply: "n" });
+  assert.equal(result, "not_confirmed");
+});
+
+Deno.test("confirmPlan() needs no answer with --yes or --dry-run, or if nothing is lost", async () => {
   const rows = [
-    { isInteractive: false },
     { args: ["--yes"] },
-    { args: ["--json"] },
     { args: ["--dry-run"] },
     { plan: EMPTY_PLAN },
-    { plan: rewind },
+    { plan: toCursorPlan("move", {}) },
+    { plan: toCursorPlan("move", { toOffset: 10, repeated: 0 }) },
   ];
   for (const row of rows) {
-    assert.equal(await runPrompt({ ...row, reply: "n" }), "none");
+    for (const isInteractive of [true, false]) {
+      const result = await runPrompt({ ...row, isInteractive, reply: "n" });
+      assert.equal(result, "none");
+    }
   }
-  const deleted = { ...CURSOR, repeated: 0 };
-  const plan = { ...EMPTY_PLAN, cursors: [deleted], cursorCount: 1 };
-  assert.match(await runPrompt({ plan }), /billing/);
 });
+
+Deno.test("confirmPlan() asks before a cursor skips records or is deleted", async () => {
+  const plans = [
+    toCursorPlan("move", { toOffset: 11, skipped: 1, repeated: 0 }),
+    toCursorPlan("delete", { toOffset: 10, repeated: 0 }),
+  ];
+  for (const plan of plans) assert.match(await runPrompt({ plan }), /billing/);
+});
+
+function toCursorPlan(verb: string, fields: Partial<typeof CURSOR>): Plan {
+  const cursors = [{ ...CURSOR, ...fields }];
+  return { ...EMPTY_PLAN, change: `${verb} a cursor`, cursors, cursorCount: 1 };
+}

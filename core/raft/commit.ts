@@ -5,7 +5,7 @@
  * nothing to the log: a round of heartbeats proves that this node was still the
  * leader after the read began. All waiting reads share one round, and
  * correctness does not depend on clocks. A follower forwards its reads to the
- * leader.
+ * leader, and its request counts as its own response to a round (`addFollowerRead`).
  */
 import { failAssertion } from "../assert.ts";
 import type { LogIndex } from "../ids.ts";
@@ -63,6 +63,27 @@ export function addRead(
   if (role.reads.pendingCount >= state.config.readsPendingMax) return false;
   role.reads.add({ context: read.context, from: read.from });
   return true;
+}
+
+/**
+ * Handles a follower's read. It needs no round if the follower and the leader are a
+ * majority, as in a cluster of three, so it costs a single round trip.
+ *
+ * The follower sent the request after the read began, and the leader received it later
+ * still. Both were in this term at those times. Any election of a later term needs one
+ * of their votes, so none had been won when the read began.
+ */
+export function addFollowerRead(
+  state: RaftState,
+  role: LeaderRole,
+  read: PendingRead,
+): void {
+  const hasConfirmed = (id: NodeId): number =>
+    id === state.id || id === read.from ? 1 : 0;
+  const isConfirmed = getQuorumValue(getVoters(state), hasConfirmed) === 1;
+  if (isConfirmed && isTermCommitted(state, role)) {
+    completeRead(state, { ...read, index: state.commitIndex });
+  } else addRead(state, role, read);
 }
 
 /**

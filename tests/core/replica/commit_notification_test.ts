@@ -72,11 +72,10 @@ Deno.test("readBarrier() on a follower does not wait for a heartbeat", async () 
   });
   assert.equal(isFresh, true);
   assert.equal(follower.replica.stableOffset, 1);
-  // One heartbeat round confirms the read and carries the commit index.
+  // The read needs no round. One heartbeat carries the commit index beside the response.
   assert.deepEqual(kinds, {
     read_request: 1,
-    heartbeat: 2,
-    heartbeat_response: 2,
+    heartbeat: 1,
     read_response: 1,
   });
   await world.stopAll();

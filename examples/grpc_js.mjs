@@ -47,7 +47,6 @@ try {
   const stream = client.consumeStream({
     start: "START_EARLIEST",
     atEnd: "AT_END_STOP",
-    consistency: "CONSISTENCY_LINEARIZABLE",
   });
   for await (const { record } of stream) {
     console.log(`${record.offset} ${record.value}`);

@@ -22,6 +22,7 @@ import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { offsetAfter } from "../../core/log/record/batch_offsets.ts";
 import { selectByKey } from "../../core/log/record/key_filter.ts";
+import { explainReadTimeout } from "../rpc/local_read.ts";
 import type { AppendTimes, Consistency, Start } from "../service/types.ts";
 import {
   APPEND_TIMES,
@@ -64,8 +65,9 @@ export interface ConsumeRange {
    */
   readonly reconnectTimeoutMs?: number;
   /**
-   * How up to date the read must be when it starts. Defaults to "local", which
-   * may miss the most recently committed records.
+   * How up to date the read must be when it starts. Defaults to "linearizable", which
+   * sees every record that was acknowledged before. "local" may miss the newest ones,
+   * but works without a majority of the nodes.
    */
   readonly consistency?: Consistency;
   /**
@@ -345,7 +347,7 @@ function explainTimeout(
   const { followers, leader } = pool.endpoints;
   const isLeaderless = error.code === "deadline_exceeded" &&
     consistency !== "local" && followers.length > 0 && leader === undefined;
-  return isLeaderless
+  const explained = isLeaderless
     ? new ProglogError(
       error.code,
       `${error.message}: no node knows of a leader`,
@@ -355,6 +357,7 @@ function explainTimeout(
       },
     )
     : error;
+  return explainReadTimeout(explained, consistency);
 }
 
 function laggingError({ offset }: ConsumerProgress): ProglogError {

@@ -10,7 +10,6 @@ import {
   optional,
   type WholeNumber,
 } from "../../core/text/arguments.ts";
-import { isProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
 import {
   appendOnce,
@@ -302,20 +301,12 @@ export class TopicClient {
       },
     );
     const { client, topic: log } = this.#deps;
-    // Older agents search only partition 0, and do not name it. `describe` fails there.
-    const checkVersion = (): Promise<unknown> => client.topics.describe(log);
-    try {
-      const record = await client.get(key, {
-        log,
-        consistency,
-        ...(onWithheld && { onWithheld }),
-      });
-      if (record.partition === undefined) await checkVersion();
-      return { partition: 0, ...record };
-    } catch (error) {
-      if (isProglogError(error, "not_found")) await checkVersion();
-      throw error;
-    }
+    const record = await client.get(key, {
+      log,
+      consistency,
+      ...(onWithheld && { onWithheld }),
+    });
+    return { partition: 0, ...record };
   }
 
   /**

@@ -18,6 +18,7 @@ import { readOptions } from "../os/options.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
+import { explainReadTimeout } from "../rpc/local_read.ts";
 import {
   decodeTopicFetchResponse,
   encodeTopicFetchRequest,
@@ -205,7 +206,8 @@ class Fetcher {
   #hasResponse: boolean;
 
   constructor(deps: ReaderDependencies, range: ReadRange) {
-    const { follow = false, consistency = "local", offset, signal } = range;
+    const { follow = false, consistency = "linearizable", offset, signal } =
+      range;
     this.#deps = deps;
     this.#signal = signal;
     this.#kind = consistency === "leader" ? "write" : "read";
@@ -257,7 +259,10 @@ class Fetcher {
         return page;
       } catch (error) {
         if (reconnect.isCancelled) break;
-        const failure = asProglogError(error);
+        const failure = explainReadTimeout(
+          asProglogError(error),
+          request.consistency,
+        );
         const mayBeOlderFollower = this.#kind === "read" &&
           failure.details["kind"] === "older_agent";
         this.#kind = "write";

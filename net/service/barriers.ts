@@ -11,6 +11,7 @@ import {
   throwNotDone,
 } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
+import { offerLocalRead } from "../rpc/local_read.ts";
 import type { Call, Consistency } from "./types.ts";
 import type { ServedLog } from "./replica.ts";
 import type { RaftGroup } from "./raft_group.ts";
@@ -32,13 +33,35 @@ export async function leaderBarrier(
 }
 
 /**
+ * Waits at the barrier of a read of records. A local read needs one only to confirm that
+ * something is missing. The error of any other read names "local" as the way out.
+ */
+export async function consistencyBarrier(
+  log: ServedLog,
+  consistency: Consistency,
+  context: BarrierContext,
+): Promise<void> {
+  if (consistency === "local") {
+    return await readBarrier(log, "linearizable", context);
+  }
+  try {
+    await readBarrier(log, consistency, context);
+  } catch (error) {
+    throw isProglogError(error, "unavailable") ? offerLocalRead(error) : error;
+  }
+}
+
+/** The source of the reason for a failed barrier, and the signal that ends its wait. */
+type BarrierContext = Pick<RaftGroup, "forwarder"> & Pick<Call, "signal">;
+
+/**
  * Resolves when the log satisfies a consistency level. If there is no quorum,
  * the error names the unreachable voters.
  */
-export async function readBarrier(
+async function readBarrier(
   log: ServedLog,
   consistency: Exclude<Consistency, "local">,
-  { forwarder, signal }: Pick<RaftGroup, "forwarder"> & Pick<Call, "signal">,
+  { forwarder, signal }: BarrierContext,
 ): Promise<void> {
   try {
     await log.readBarrier(consistency, signal);

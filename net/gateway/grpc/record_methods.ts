@@ -37,7 +37,7 @@ import {
   unaryHandler,
 } from "./handlers.ts";
 import {
-  CONSISTENCIES,
+  decodeConsistency,
   decodeConsumeRequest,
   encodeConsumeHead,
   encodeConsumeRecord,
@@ -250,7 +250,7 @@ function decodeGetRequest(message: Uint8Array): GetRequest {
   return {
     log,
     key,
-    consistency: CONSISTENCIES[consistency] ?? "linearizable",
+    consistency: decodeConsistency(consistency),
   };
 }
 

@@ -12,3 +12,6 @@ lint:
   ignore: [google, grpc]
 breaking:
   use: [FILE]
+  # An unset consistency is linearizable, so CONSISTENCY_LOCAL has left the number 0.
+  ignore_only:
+    ENUM_VALUE_SAME_NAME: [log/v1/log.proto]

@@ -11,7 +11,7 @@ import { type Offset, offset } from "../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 import { deferBacklog } from "./backlog.ts";
 import { waitForPublication } from "./publication.ts";
-import { readBarrier } from "../barriers.ts";
+import { consistencyBarrier } from "../barriers.ts";
 import { findLog, findLogAfterBarrier } from "../logs/log_lookup.ts";
 import { waitForRead } from "../cold_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -219,9 +219,11 @@ export async function openForReading(
   const isBeyondEnd = start === "offset" &&
     requiredEndOffset > log.stableOffset;
   if (consistency === "local" && !isBeyondEnd) return { raftGroup, name, log };
-  const level = consistency === "local" ? "linearizable" : consistency;
   const { forwarder } = raftGroup;
-  await readBarrier(log, level, { forwarder, signal: call.signal });
+  await consistencyBarrier(log, consistency, {
+    forwarder,
+    signal: call.signal,
+  });
   const logId = raftGroup.replica.logs.findId(name);
   if (logId !== undefined) await waitForPublication(raftGroup, [logId], call);
   checkLogId(raftGroup, expected, call.peer);

@@ -14,7 +14,7 @@ import {
   type TopicCatalog,
 } from "../../../core/cluster/logs/log_descriptions.ts";
 import { waitForPublication } from "./publication.ts";
-import { readBarrier } from "../barriers.ts";
+import { consistencyBarrier } from "../barriers.ts";
 import { getLogId } from "../logs/live_logs.ts";
 import { findLog, findLogAfterBarrier } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -68,9 +68,11 @@ export async function getRecord(
   let log = await findLogAfterBarrier(raftGroup, target, call);
   // A follower may not have applied the change that enabled compaction yet.
   if (consistency !== "local" || !isCompactedLog(raftGroup, getLogId(log))) {
-    const level = consistency === "local" ? "linearizable" : consistency;
     const { forwarder } = raftGroup;
-    await readBarrier(log, level, { forwarder, signal: call.signal });
+    await consistencyBarrier(log, consistency, {
+      forwarder,
+      signal: call.signal,
+    });
     const found = raftGroup.replica.topics.findByLog(
       getLogId(findLog(raftGroup, target, call.peer)),
     );

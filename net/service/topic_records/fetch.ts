@@ -13,7 +13,7 @@ import type { LogId } from "../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 import type { TopicFetchRequest, TopicFetchResponse } from "../../rpc/types.ts";
 import { waitForPublication } from "../records/publication.ts";
-import { logNameBarrier, readBarrier } from "../barriers.ts";
+import { consistencyBarrier, logNameBarrier } from "../barriers.ts";
 import { possiblyHiddenLogError } from "../logs/log_lookup.ts";
 import { waitForRead } from "../cold_reads.ts";
 import type { Node } from "../node.ts";
@@ -126,7 +126,7 @@ export class TopicFetch {
     }
     if (consistency !== "local") {
       const log = replica.logById(topic.logIds[0]!);
-      await readBarrier(log, consistency, { forwarder, signal });
+      await consistencyBarrier(log, consistency, { forwarder, signal });
       await waitForPublication(this.#raftGroup, this.#requireTopic().logIds, {
         signal,
       });

@@ -167,9 +167,9 @@ Deno.test("a consistent read that times out reports that there is no leader", as
   const dial = FAILURES["no quorum"]!;
   const read = CALLS["consume linearizable"]!;
   const { failure } = await measureCall(dial, read, 1_000);
-  assert.equal(
+  assert.match(
     failure?.message,
-    "Timed out after 1000 ms waiting for a response: no node knows of a leader",
+    /^Timed out after 1000 ms waiting for a response: no node knows of a leader;/,
   );
   const local = await measureCall(dial, CALLS["consume local"]!, 1_000);
   assert.equal(local.failure, undefined);
@@ -249,3 +249,18 @@ Deno.test("the time limit for connecting grows while every agent is silent", asy
   await client.servers();
   assert.deepEqual(factors, [1, 2, 4]);
 });
+
+const DEFAULT_READS = {
+  "records()": (client) => client.records().next(),
+  "get()": (client) => client.get("key"),
+  "topic.records()": (client) => client.topic("default").records().next(),
+  "topic.get()": (client) => client.topic("default").get("key"),
+};
+
+for (const [name, read] of Object.entries(DEFAULT_READS)) {
+  Deno.test(`${name} fails without a leader, and names the local read`, async () => {
+    const dial = (cluster) => Promise.resolve(pausedConnection(cluster));
+    const { failure } = await measureCall(dial, read, 1_000);
+    assert.match(failure!.message, /consistency "local"/);
+  });
+}

@@ -1,5 +1,6 @@
 /** Tests reads on a follower that lacks the newest records or logs. */
 import assert from "node:assert/strict";
+import { create, toBinary } from "@bufbuild/protobuf";
 import { ProglogError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
 import { STATUS, StatusError } from "../../../net/protocol/grpc/status.ts";
@@ -8,6 +9,10 @@ import {
   encodeConsumeRequest,
   encodeProduceRequest,
 } from "../../../net/rpc/log_messages.ts";
+import {
+  AtEnd,
+  ConsumeRequestSchema,
+} from "../../../net/rpc/gen/log/v1/log_pb.ts";
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
 import { createTestCall } from "../../support/test_service.ts";
 
@@ -70,6 +75,20 @@ Deno.test("Consume on a lagging follower waits for a record that the leader has"
   const lacking = await client.unary(path, consumeFrom(2));
   assert.equal(decodeConsumeBatch(lacking).baseOffset, 2);
   assert.equal(await statusCode(client.unary(path, consumeFrom(3))), 11);
+});
+
+Deno.test("a read without a consistency sees every acknowledged record, after one barrier", async () => {
+  const { client, barrierCount } = await laggingFollower();
+  const request = toBinary(
+    ConsumeRequestSchema,
+    create(ConsumeRequestSchema, { batchBytesMax: 1, atEnd: AtEnd.STOP }),
+  );
+  const batches = await Array.fromAsync(
+    client.serverStream("/log.v1.Log/ConsumeStream", request),
+    decodeConsumeBatch,
+  );
+  assert.equal(batches.reduce((sum, { count }) => sum + count, 0), 3);
+  assert.equal(barrierCount(), 1);
 });
 
 Deno.test("ConsumeStream on a lagging follower resumes at an offset that another server reached", async () => {
@@ -135,7 +154,7 @@ Deno.test("a follower forwards a cursor request for a log that it does not know 
   ]);
 });
 
-Deno.test("a linearizable read without a quorum names the unreachable voters", async () => {
+Deno.test("a linearizable read without a quorum names the unreachable voters, and the local read", async () => {
   const { b, client } = await laggingFollower();
   b.missingVoters =
     "1 of 3 voters can be reached and 2 are needed; unreachable: a, c";
@@ -151,7 +170,7 @@ Deno.test("a linearizable read without a quorum names the unreachable voters", a
   });
   await assert.rejects(
     client.unary("/log.v1.Log/Consume", request),
-    /fresh: 1 of 3 voters can be reached and 2 are needed; unreachable: a, c/,
+    /fresh: 1 of 3 voters can be reached and 2 are needed; unreachable: a, c; .*consistency "local"/,
   );
 });
 

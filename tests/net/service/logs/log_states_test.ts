@@ -368,7 +368,7 @@ async function sendToNewLog(
   if (getExpectedResult(row, state) === "OK") {
     await row.prepare?.(cluster, target);
   }
-  // A read with the default consistency may be stale on a follower.
+  // A read with the consistency "local" may be stale on a follower.
   await cluster.world.converge();
   const form: Form = row.request(target).forms[formIndex];
   const node = form.isForFollower ? cluster.follower : cluster.leader;

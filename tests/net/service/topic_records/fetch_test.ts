@@ -29,13 +29,12 @@ Deno.test("Fetch merges the partitions by time, with any page size and on any no
   TopicFixture.use(THREE, async (fixture) => {
     await fill(fixture);
     const { leader, follower } = fixture.cluster;
-    const consistency = "CONSISTENCY_LINEARIZABLE";
     for (const limit of [1, 3, 100]) {
       let read = "";
       for (let page = { position: "", isAtEnd: false }; !page.isAtEnd;) {
         const node = read.length % 2 === 0 ? leader : follower;
         const { position } = page;
-        page = await fixture.fetch({ limit, position, consistency }, node);
+        page = await fixture.fetch({ limit, position }, node);
         read += values(page);
       }
       assert.equal(read, "0123456789");

@@ -223,7 +223,8 @@ export async function readOnce(machine: ClientMachine): Promise<void> {
     const batches = client.consume({
       start: "tail",
       offset: READ_LAST_COUNT,
-      consistency,
+      // The default must be linearizable.
+      ...(consistency === "leader" && { consistency }),
     });
     for await (const batch of batches) {
       for (const record of decodeBatch(batch)) {

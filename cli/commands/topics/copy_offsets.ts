@@ -41,10 +41,7 @@ export async function copyOffsets(
   mode: Mode,
 ): Promise<GroupResetResult> {
   const { name, from, topic: topics, partition: numbers } = request;
-  const sourceCursor = await findCursorReader(client, from, {
-    topic: topics,
-    use: "source",
-  });
+  const sourceCursor = await findCursorReader(client, from, { topic: topics });
   const source = sourceCursor ?? await client.groups.describe(from);
   const sourceTopics = source.topics.filter(({ topic }) =>
     sourceCursor || [topics ?? topic].flat().includes(topic)

@@ -225,10 +225,9 @@ function resetCommand(): AnyCommand {
       const options = readClientOptions(cmd);
       const position = from === undefined ? readResetPosition(cmd) : { from };
       if (!("from" in position)) {
-        const use = topic && !("by" in position) ? "creation" : undefined;
         const reader = await withClient(
           options,
-          (client) => findChangedReader(client, name, { ...values, use }),
+          (client) => findChangedReader(client, name, { ...values }),
         );
         const target = reader &&
           { ...toTarget(reader), ...partition && { partitions: partition } };
@@ -283,7 +282,7 @@ function resetOptions() {
     .addOption(kindOption())
     .addOption(commandLineOnly(listOption(
       "-t, --topic <name>",
-      "move the offsets in this topic; by default, in all in which the reader has one; a missing group is created",
+      "move the offsets in this topic; by default, in all in which the reader has one; if no reader has the name, a group is created",
       parseText,
     )))
     .addOption(commandLineOnly(listOption(
@@ -353,7 +352,7 @@ function deleteCommand(): AnyCommand {
 function kindOption() {
   const option = new Option(
     "--kind <kind>",
-    "only a reader of this kind; a script needs it to name a cursor or queue. With queue, the name may be the queue's topic",
+    "only a reader of this kind, if several have the name. With queue, the name may be the queue's topic",
   );
   return commandLineOnly(option.choices(["group", "cursor", "queue"]));
 }

@@ -15,9 +15,7 @@ import {
   qualifyIfFiltered,
   toReaderPermissions,
 } from "../../shared/filtered_listing.ts";
-import { TERMINAL_PROMPTER } from "../../shared/prompt.ts";
 import { listQueues } from "../../shared/queue_table.ts";
-import { printNotice } from "../../terminal/output.ts";
 import {
   listLogsIfPossible,
   lookUpPartitions,
@@ -47,8 +45,6 @@ export interface ReaderFilter {
 
 /** The conditions that select the reader of a name. */
 interface NameFilter extends ReaderFilter {
-  /** Whether the command would create a missing group, or only copies from the reader. */
-  readonly use?: "creation" | "source" | undefined;
   /** Whether the name of a queue may also be its topic or the ID of its share group. */
   readonly acceptsTitle?: boolean;
 }
@@ -205,15 +201,14 @@ function sumLag(cursors: readonly PlacedCursor[]): GroupLag {
 
 /**
  * Returns the cursor or queue that a name means, or undefined if it means a group. Throws
- * `invalid_argument` if the name is ambiguous. In a script, a name without a kind means
- * a group, even a missing one, so that a cursor cannot change what the script does.
+ * `invalid_argument` if the name is ambiguous.
  */
 export async function findCursorReader(
   client: ProglogClient,
   name: string,
   filter: NameFilter,
 ): Promise<Reader | undefined> {
-  const { kind, use } = filter;
+  const { kind } = filter;
   let readers = await listCursorReaders(client, filter, name);
   if (readers.length === 0 && kind === "queue" && filter.acceptsTitle) {
     readers = await listReadersByTitle(client, filter, name);
@@ -228,24 +223,11 @@ export async function findCursorReader(
     const message = `There is no ${kind} ${quoteName(name)}${qualifier}`;
     throw new ProglogError("not_found", message);
   }
-  const isMissingGroupMeant = use === "creation" ||
-    use !== "source" && !TERMINAL_PROMPTER.isInteractive;
-  const isGroup = !kind &&
-    (isMissingGroupMeant || await hasGroup(client, name));
+  const isGroup = !kind && await hasGroup(client, name);
   if (readers.length === 1 && !isGroup) return readers[0];
   const choices = readers.slice(0, 5).map((it) =>
     `--kind ${it.kind} --topic ${it.topics[0]!.topic}`
   );
-  if (isGroup && !TERMINAL_PROMPTER.isInteractive) {
-    printNotice(
-      `in a script, ${
-        quoteName(name)
-      } means a consumer group, so this command uses the group. For another reader of that name, add ${
-        choices.join(" or ")
-      }`,
-    );
-    return undefined;
-  }
   if (isGroup) choices.unshift("--kind group");
   const message = `The name ${quoteName(name)} is ambiguous: choose with ${
     choices.join(" or ")
@@ -263,12 +245,12 @@ export async function findChangedReader(
     ...filter,
     acceptsTitle: true,
   });
-  if (reader === undefined) await noteListedQueue(client, name, filter);
+  if (reader === undefined) await refuseListedQueue(client, name, filter);
   return reader;
 }
 
-/** Prints a notice if a name means a missing group, while the list shows a queue under it. */
-async function noteListedQueue(
+/** Throws `invalid_argument` if no group has a name, and the list shows a queue under it. */
+async function refuseListedQueue(
   client: ProglogClient,
   name: string,
   filter: ReaderFilter,
@@ -280,10 +262,11 @@ async function noteListedQueue(
     name,
   );
   if (queues.length === 0) return;
-  printNotice(
-    `${
+  throw new ProglogError(
+    "invalid_argument",
+    `There is no group ${
       quoteName(name)
-    } means a consumer group here, not the queue that \`proglog groups\` lists under that name. For the queue, add --kind queue`,
+    }, but \`proglog groups\` lists a queue under that name: choose with --kind queue or --kind group`,
   );
 }
 

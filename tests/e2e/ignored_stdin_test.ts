@@ -7,7 +7,8 @@ Deno.test("produce reports ignored stdin, does not read that of a loop, and stor
   await using cluster = await TestCluster.start();
   Deno.writeTextFileSync(`${cluster.directory}/file`, "a 1\nb 2\n");
   const warning = /stdin is ignored.*`proglog produce --topic orders`/;
-  const loop = 'while read -r line; do "$@" produce "$line"; done';
+  const loop =
+    'while read -r line; do "$@" produce --topic default "$line"; done';
   const run = async (script: string, expected: RegExp, expectedCode = 0) => {
     const { code, stderr } = await new Deno.Command("sh", {
       args: ["-c", script, "sh", ...program()],
@@ -28,15 +29,13 @@ Deno.test("produce reports ignored stdin, does not read that of a loop, and stor
   await run(`cat file | ${loop}`, /^$/);
 
   await run('"$@" logs create orders', /^$/);
-  await run(
-    'cat file | "$@" produce orders',
-    /--topic orders`[^]*it names a topic/,
-    1,
-  );
-  await run(
-    'f() { "$@" produce orders; :; }; cat file | f "$@"',
-    /stored as a record.*--topic orders`/,
-  );
+  for (
+    const script of [
+      '"$@" produce orders',
+      'cat file | "$@" produce orders',
+      'f() { "$@" produce orders; :; }; cat file | f "$@"',
+    ]
+  ) await run(script, /it names a topic.*--topic orders`/, 1);
   assert.deepEqual(await cluster.values("default"), [
     "orders",
     "orders",
@@ -44,6 +43,5 @@ Deno.test("produce reports ignored stdin, does not read that of a loop, and stor
     "b 2",
     "a 1",
     "b 2",
-    "orders",
   ]);
 });

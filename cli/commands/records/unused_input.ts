@@ -2,14 +2,11 @@
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import type { ProglogClient } from "../../../net/client/client.ts";
-import { getProgramArguments } from "../../../net/os/process.ts";
-import { inspectStdin, walkAncestors } from "../../../net/os/process_table.ts";
 import {
   getRedirectedFileSize,
   isStdinPipe,
 } from "../../../net/os/terminal.ts";
 import type { AnyCommand } from "../../options/commander.ts";
-import { isLauncher, isShell } from "../../shared/interactive_command.ts";
 import { printNotice } from "../../terminal/output.ts";
 
 /** The options that apply only to lines, by attribute name. */
@@ -46,23 +43,22 @@ export function warnOfUnusedInput(
     command.getOptionValue(key)
   );
   if (paths.some((path) => /^\/(dev|proc)\//.test(`${path}`))) return;
+  // Stdin may belong to an enclosing loop, so only a likely mistake is reported.
   const name = findPossibleTarget(command);
-  if (!(isStdinForThisCommand() ?? name !== undefined)) return;
-  const advice = name === undefined ? "" : `. ${formatAdvice(name)}`;
-  printNotice(`stdin is ignored, because ${reason}${advice}`);
+  if (name === undefined || !isStdinRedirected()) return;
+  printNotice(`stdin is ignored, because ${reason}. ${formatAdvice(name)}`);
 }
 
 /**
- * Guards against `cat FILE | proglog produce NAME`, which would store the name of an
- * existing log instead of the file. Throws `invalid_argument` if stdin is certainly meant
- * for this command. Only warns if it may belong to an enclosing loop or function.
+ * Throws `invalid_argument` for `proglog produce NAME` if NAME is a topic, because the
+ * name was probably meant as the target, and not as a record.
  */
 export async function checkValueIsNoTarget(
   { logs }: Pick<ProglogClient, "logs">,
   command: AnyCommand,
 ): Promise<void> {
   const name = findPossibleTarget(command);
-  if (name === undefined || !isStdinRedirected()) return;
+  if (name === undefined) return;
   try {
     await logs.describe(name);
   } catch (error) {
@@ -70,15 +66,12 @@ export async function checkValueIsNoTarget(
     if (isProglogError(error)) return;
     throw error;
   }
-  const isForThisCommand = isStdinForThisCommand();
-  if (isForThisCommand) {
-    throw new ProglogError(
-      "invalid_argument",
-      `Cannot append "${name}" as a record while stdin is unread: it names a topic. To append the name itself, name its target with --topic`,
-    );
-  }
-  if (isForThisCommand === undefined) return;
-  printNotice(`"${name}" is stored as a record. ${formatAdvice(name)}`);
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot append "${name}" as a record: it names a topic. ${
+      formatAdvice(name)
+    }. To append the name itself, name its target with --topic`,
+  );
 }
 
 /** Returns the only argument if it could be a log's name, and no flag names a target or a file. */
@@ -98,29 +91,4 @@ function formatAdvice(name: string): string {
 
 function isStdinRedirected(): boolean {
   return isStdinPipe() || Boolean(getRedirectedFileSize("stdin"));
-}
-
-/**
- * Reports whether stdin was redirected for this command, and not for an enclosing
- * `while read` loop. It never reads stdin. Returns undefined if stdin is redirected
- * and the system does not show for which command.
- */
-function isStdinForThisCommand(): boolean | undefined {
-  if (!isStdinRedirected()) return false;
-  const stdin = inspectStdin("self");
-  if (stdin === undefined) return undefined;
-  // A loop has read the first line of its file.
-  if (!isStdinPipe()) return stdin.position === 0;
-  // A loop shares its pipe with the command. Programs other than shells create pipes
-  // by default, even if they have no input.
-  const ancestry = walkAncestors();
-  let child = ancestry.next().value;
-  for (const parent of ancestry) {
-    if (inspectStdin(parent.pid)?.target !== stdin.target) {
-      return isShell(parent);
-    }
-    if (!child || !isLauncher(parent, child, getProgramArguments())) break;
-    child = parent;
-  }
-  return false;
 }

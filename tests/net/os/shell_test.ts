@@ -3,11 +3,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import {
-  listInProc,
-  listWithPs,
-  lookUpInProc,
-} from "../../../net/os/process_table.ts";
+import { listInProc, listWithPs } from "../../../net/os/process_table.ts";
 import {
   describeExit,
   isProgramMissing,
@@ -35,8 +31,9 @@ async function readPid(path) {
   return Number(read());
 }
 
-/** Reports whether a process is running. A zombie has no command line. */
-const isRunning = (pid) => Boolean(lookUpInProc(pid)?.commandLine);
+/** Reports whether a process is running. */
+const isRunning = (pid) =>
+  listInProc().some((it) => it.pid === pid && !it.isZombie);
 
 /**
  * Runs `source` in a new process, with `run(command, options)` and `onSignal`

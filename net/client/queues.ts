@@ -549,8 +549,8 @@ export class Queues {
   }
 
   /**
-   * Turns open jobs into dead letters, and marks dead jobs as resolved without
-   * running them. Large selections are sent in several requests, so the change
+   * Turns open jobs into dead letters. With `state: "dead"` or `isLetter`, it
+   * resolves dead jobs instead, so that they cannot be retried. Large selections are sent in several requests, so the change
    * is not atomic.
    *
    * @param mode Pass "dry_run" to preview the change without applying it.
@@ -639,8 +639,6 @@ export class Queues {
     const dryRun = isDryRun(mode);
     const state = encodeJobState(selection.state);
     const request = { log, queue, isLetter, state, reason, drop, dryRun };
-    // Remove duplicates: discarding a job twice would also resolve its new dead
-    // letter.
     const offsets = [...new Set(selection.offsets)].map(BigInt);
     const ids = [...new Set(selection.ids)];
     if (!selection.ids) listOf(wholeNumber)(selection.offsets, "offsets");

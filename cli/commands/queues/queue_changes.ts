@@ -149,25 +149,33 @@ export function discardCommand(): AnyCommand {
   );
   const drop = new Option(
     "--drop",
-    "cancel open jobs: finish them instead of making them dead; dead jobs are still resolved, unless --id selects them",
+    "cancel open jobs: finish them instead of making them dead",
   )
     .default(false).conflicts("reason");
+  const dead = new Option(
+    "--dead",
+    "the offsets or IDs name dead jobs: resolve them, so that they cannot be retried",
+  ).conflicts(["all", "drop", "reason"]);
   return defineChangeCommand("discard", {
-    summary:
-      "give up on jobs: open jobs become dead, and dead jobs are resolved",
+    summary: "give up on jobs: make open jobs dead, or resolve dead jobs",
     examples: [
       "proglog queues discard jobs 42 --reason 'order was cancelled'",
       "proglog queues discard jobs --id order-42 --drop",
+      "proglog queues discard jobs 42 --dead",
       "proglog queues discard jobs --all dead --dry-run",
     ],
   })
     .addOption(commandLineOnly(reason))
     .addOption(commandLineOnly(drop))
-    .action((_log, _offsets, { reason = "", drop }, cmd) =>
+    .addOption(commandLineOnly(dead))
+    .action((_log, _offsets, { reason = "", drop, dead }, cmd) =>
       changeJobs(cmd, {
         name: "discard",
         apply: ({ queues }, selection, mode) =>
-          queues.discardJobs({ ...selection, reason, drop }, mode),
+          queues.discardJobs(
+            { ...selection, ...dead && { state: "dead" }, reason, drop },
+            mode,
+          ),
         describeEffects: (changes) => describeDiscard(changes, { drop }),
       })
     );
@@ -247,8 +255,9 @@ async function changeJobs(
       const plans: ConfirmablePlan[] = [];
       for (const change of selected) {
         const changes = await action.apply(client, change.selection, "dry_run");
+        // A retry loses only a running attempt, or the due times of delayed jobs.
         const isDestructive = changes.changed.some(({ state }) =>
-          action.name === "discard" || all !== undefined || state === "running"
+          action.name === "discard" || all === "delayed" || state === "running"
         );
         const plan = toPlan(changes, { ...change, done: false });
         plans.push({ ...plan, isDestructive });
@@ -451,7 +460,7 @@ function describeDiscard(
       dead === 1 ? "it" : "them"
     }`,
     !drop && waiting + running > 0 &&
-    "dead jobs are reported until you retry them, or discard them again to resolve them",
+    "dead jobs are reported until you retry them, or resolve them with --dead",
   ].filter((effect) => effect !== false);
 }
 

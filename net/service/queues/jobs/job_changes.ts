@@ -40,6 +40,8 @@ const DEFAULT_REASON = "discarded by an operator";
 const REPLACED_PROBLEM =
   "a newer job with its ID has replaced it, so it can only be discarded";
 const RESOLVED_PROBLEM = "it is already resolved";
+const DEAD_PROBLEM =
+  "it is already dead; to resolve it, select it as a dead job, as with --dead";
 const SUPERSEDED_PROBLEM =
   "a newer job has replaced it, so it can only finish its attempt or be canceled";
 
@@ -89,7 +91,7 @@ function describeEnding({ state, isCanceled }: InspectedJob): string {
   if (isCanceled) return "it is already canceled";
   if (state === JobState.RESOLVED) return RESOLVED_PROBLEM;
   return state === JobState.DEAD
-    ? "it is dead. Discard a dead job without dropping it"
+    ? DEAD_PROBLEM
     : `it is ${JobState[state].toLowerCase()} now`;
 }
 
@@ -235,11 +237,19 @@ export class JobChange {
     }
   }
 
-  /** Reports whether the request selects a job in this state, and skips it if not. */
+  /**
+   * Reports whether the request selects a job in this state, and skips it if not. A discard
+   * selects a dead job only by that state or by its letter, so that a repeated discard does
+   * not resolve the jobs that the first one made dead.
+   */
   #checkStateFilter(offset: number, state: JobState): boolean {
-    const requestedState = this.#options.request.state;
-    if (requestedState === JobState.UNSPECIFIED || requestedState === state) {
-      return true;
+    const { action, request } = this.#options;
+    if (request.state === state) return true;
+    if (request.state === JobState.UNSPECIFIED) {
+      const isResolution = action === "discard" && state === JobState.DEAD;
+      if (!isResolution || request.isLetter) return true;
+      this.#skip(offset, DEAD_PROBLEM);
+      return false;
     }
     this.#skip(offset, `it is ${JobState[state].toLowerCase()} now`);
     return false;

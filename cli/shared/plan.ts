@@ -129,13 +129,10 @@ export async function confirmPlans(
   prompter: Prompter = TERMINAL_PROMPTER,
 ): Promise<void> {
   await confirmChange(command, async (client) => {
-    // No prompt is needed if the server will reject the change, or if nothing is
-    // lost.
-    const plans = (await fetchPlans(client)).filter((plan) =>
-      plan.refusal === undefined && needsConfirmation(plan)
-    );
-    const change = plans.length > 1 ? "make these changes" : plans[0]?.change;
-    if (change === undefined) return [];
+    // A change that the server will reject loses nothing.
+    const plans = (await fetchPlans(client)).filter(({ refusal }) => !refusal);
+    if (!plans.some(needsConfirmation)) return [];
+    const change = plans.length > 1 ? "make these changes" : plans[0]!.change;
     return [
       ...plans.flatMap((plan) =>
         formatPlan(plan, { usesStoredNames: isReplaced(command) })

@@ -150,11 +150,10 @@ export async function runPlan(
   const count = `${changes.length} ${
     changes.length === 1 ? "change" : "changes"
   }`;
-  if (!json) {
-    for (const { operation, rule } of changes) {
-      printEscaped(`${SIGNS[operation]} ${rule}`);
-    }
-  }
+  const lines = changes.map(({ operation, rule }) =>
+    `${SIGNS[operation]} ${rule}`
+  );
+  if (!json) lines.forEach(printEscaped);
   notes.forEach(printNotice);
   if (batches.length > 1) {
     printNotice(
@@ -168,7 +167,9 @@ export async function runPlan(
   });
   const printed = new Set([...notes, ...preview?.notes ?? []]);
   preview?.notes.forEach(printNotice);
-  if (preview && !json) await confirm(command, () => [`Apply ${count}?`]);
+  if (batches.flat().some(mayTakeAccessAway)) {
+    await confirm(command, () => [...json ? lines : [], `Apply ${count}?`]);
+  }
   const result = await sendBatches(client, {
     batches: dryRun ? [] : batches,
     revision,
@@ -190,6 +191,12 @@ export async function runPlan(
     );}
   warnOfRemainingAccess(result);
   if (result.unconfirmed.length > 0) throw new ExitError(EXIT.needsAttention);
+}
+
+/** Reports whether a change removes or replaces a rule, or adds a denial or a restricting setting. */
+function mayTakeAccessAway({ operation, entry }: PlannedChange): boolean {
+  return operation !== "create" || entry.kind === "setting" ||
+    entry.kind === "grant" && entry.effect === "deny";
 }
 
 /** Applies batches in order. It stops if another client has changed access. */

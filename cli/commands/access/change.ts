@@ -48,7 +48,7 @@ export function defineChange(name: string, help: Help) {
   return addDryRunOption(defineForcible(name, help));
 }
 
-/** Creates a command that takes access away, and prompts on a terminal. */
+/** Creates a command that takes access away, and needs consent. */
 export function defineRemoval(name: string, help: Help) {
   return addPlanOptions(defineForcible(name, help));
 }

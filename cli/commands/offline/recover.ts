@@ -1,7 +1,7 @@
 /**
  * `proglog repair recover DIR...`: recovers a cluster that has permanently lost its
  * majority. It compares the data directories of the surviving nodes, which
- * must be stopped. With --yes, it turns the most up-to-date directory into a
+ * must be stopped. After confirmation, it turns the most up-to-date directory into a
  * new single-node cluster.
  */
 import { withoutLedgers } from "../../../core/cluster/logs/ledger_names.ts";
@@ -39,6 +39,7 @@ import {
   openOfflineStore,
   warnOfOwner,
 } from "../../shared/file_owners.ts";
+import { addPlanOptions, confirm } from "../../shared/plan.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { canRequestFence } from "../../../core/cluster/transactions/fence_label.ts";
 import { describeLevelRaise } from "../../../core/cluster/features/level_raise.ts";
@@ -48,7 +49,7 @@ export function recoverCommand(): AnyCommand {
   const command = defineCommand("recover", {
     summary: "start a new cluster from one node after a majority is lost",
     examples: [
-      "proglog repair recover /mnt/log1 /mnt/log2",
+      "proglog repair recover /mnt/log1 /mnt/log2 --dry-run",
       "proglog repair recover /mnt/log1 /mnt/log2 --yes",
     ],
   })
@@ -56,28 +57,23 @@ export function recoverCommand(): AnyCommand {
       "<dir...>",
       "data directories of all surviving nodes, which must be stopped",
     )
-    .option(
-      "--yes",
-      "turn the node with the most entries into a single-node cluster with a new identity",
-      false,
-    )
     .option("--json", "print JSON", false);
-  return addOptions(command, storeOptions()).action((
+  return addPlanOptions(addOptions(command, storeOptions())).action((
     directories,
     values,
     cmd,
   ) =>
-    recover(directories, {
-      ...values,
+    recover(cmd, directories, {
+      json: values.json,
       settings: readStoreSettings(cmd, values),
     })
   );
 }
 
 async function recover(
+  command: Parameters<typeof confirm>[0],
   directories: readonly string[],
-  { yes, json, settings }: {
-    readonly yes: boolean;
+  { json, settings }: {
     readonly json: boolean;
     readonly settings: StoreSettings;
   },
@@ -94,7 +90,8 @@ async function recover(
       printEscaped(line);
     }}
   if (isMajority) throw majorityPresentError(survivors, mostUpToDate);
-  if (!yes) return;
+  if (command.opts().dryRun) return;
+  await confirm(command, () => ["Start a new cluster from this node?"]);
   const clock = createClock();
   const env = {
     disk,

@@ -76,7 +76,7 @@ export async function changeTopics(
       for (const name of names) {
         const plan = await preview(client, name);
         throwIfRefused(plan);
-        plans.push({ ...plan, isDestructive: true });
+        plans.push(plan);
       }
       await confirmPlans(command, () => Promise.resolve(plans));
       for (const name of names) {

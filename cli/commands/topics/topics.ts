@@ -363,7 +363,11 @@ function deleteCommand(): AnyCommand {
   }).action(async (names, { json }, cmd) => {
     await warnIfBackupStalled(readClientOptions(cmd));
     await changeTopics(cmd, {
-      preview: (client, name) => deleteTopic(client, name, "dry_run"),
+      async preview(client, name) {
+        const plan = await deleteTopic(client, name, "dry_run");
+        const schedules = await formatScheduleIds(client, name);
+        return { ...plan, isDestructive: schedules !== undefined };
+      },
       async run(client, name) {
         const plan = await deleteTopic(client, name, readMode(cmd));
         printPlan(plan, { json, extraFields: { name } });

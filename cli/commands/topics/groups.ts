@@ -227,7 +227,8 @@ function resetCommand(): AnyCommand {
       if (!("from" in position)) {
         const reader = await withClient(
           options,
-          (client) => findChangedReader(client, name, { ...values }),
+          (client) =>
+            findChangedReader(client, name, { kind: values.kind, topic }),
         );
         const target = reader &&
           { ...toTarget(reader), ...partition && { partitions: partition } };

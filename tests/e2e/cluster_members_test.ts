@@ -64,7 +64,13 @@ Deno.test("remove previews its effect, rejects a removal that would lose the quo
     await cluster.run("produce", "before");
     await cluster.agent(dead).stop("SIGKILL");
     const remove = (...args: string[]) =>
-      workspace.run(["remove", "--json", ...args, ...cluster.addresses]);
+      workspace.run([
+        "remove",
+        "--json",
+        ...args,
+        ...cluster.addresses,
+        "--yes",
+      ]);
     const plan = async (name: string) =>
       JSON.parse((await remove(name, "--dry-run")).stdout);
     const voters = cluster.others(dead).sort();

@@ -110,7 +110,7 @@ Deno.test("nodes reconnect without seeds or at new addresses, and only an operat
           `${name} has run long enough to be remembered`,
           () => performance.now() - launchedMs > KNOWN_AFTER_MS,
         );
-        await cluster.run("remove", name, "--force");
+        await cluster.run("remove", name, "--force", "--yes");
         const left = cluster.others(name);
         await cluster.untilVoters(left);
         await cluster.agent(await cluster.leader(left)).untilLogged(
@@ -128,6 +128,7 @@ Deno.test("nodes reconnect without seeds or at new addresses, and only an operat
       const { host, port } = cluster.address(leader);
       const result = await workspace.run([
         "leave",
+        "--yes",
         "--addr",
         `${host}:${port}`,
       ]);

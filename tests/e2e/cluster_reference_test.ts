@@ -90,7 +90,7 @@ Deno.test("a cluster passes the tests of the reference implementation", async (t
           async () =>
             (await fetchMemberStatuses(cluster)).join() === "alive,alive,left",
         );
-        await cluster.run("remove", leaving);
+        await cluster.run("remove", leaving, "--yes");
         const left = JSON.parse(await cluster.run("servers", "--json"));
         assert.equal(left.servers.length, 2);
         assert.equal(await cluster.run("produce", "third"), "4\n");

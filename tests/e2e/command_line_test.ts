@@ -325,7 +325,7 @@ Deno.test("trim deletes old segments and reports the new lowest offset", async (
     const none = await run("trim", "--before", "0", "--json");
     assert.equal(JSON.parse(none.stdout).servers[0].lowest_offset, 0);
     const some = JSON.parse(
-      (await run("trim", "--before", "150", "--json")).stdout,
+      (await run("trim", "--before", "150", "--json", "--yes")).stdout,
     );
     assert.deepEqual(some.failed, []);
     const [{ lowest_offset: lowest, removed_bytes: removed, id }] =

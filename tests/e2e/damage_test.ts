@@ -67,7 +67,7 @@ Deno.test("an agent survives a flipped bit in an old segment, and log repair fix
             return status.stdout.includes("cannot be sent");
           },
         );
-        await run(["trim", "--before", "400", ...agent.address]);
+        await run(["trim", "--before", "400", ...agent.address, "--yes"]);
         await until("the second node has caught up", async () => {
           const status = await run(["status", "node1", ...agent.address]);
           return /node2 .*up to date/.test(status.stdout);

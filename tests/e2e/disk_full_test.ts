@@ -247,7 +247,7 @@ async function fillBehindTransaction(cluster: Cluster): Promise<void> {
         await health(),
       ),
   );
-  await cluster.run("transactions", "abort", "forgotten");
+  await cluster.run("transactions", "abort", "forgotten", "--yes");
   await cluster.run(...produce, "after", "--timeout", "60s");
   assert.doesNotMatch(await health(), /forgotten/);
 }

@@ -28,7 +28,7 @@ Deno.test("docs/reference/disaster_recovery.md: an operator forces a blocked ele
       return stdout + stderr;
     };
     assert.match(
-      await run("force-election"),
+      await run("force-election", "--yes"),
       /Cannot force an election: \S+ leads/,
     );
 

@@ -66,7 +66,7 @@ async function run(cluster: Cluster, fillDisks: () => void) {
   const exhaust = () => writeUntilFull(cluster, acknowledged, fillDisks);
 
   await exhaust();
-  await cluster.run("trim", "--log", "bulk/trimmed", "--before", "90");
+  await cluster.run("trim", "--log", "bulk/trimmed", "--before", "90", "--yes");
   await untilWritable(cluster);
 
   await exhaust();
@@ -74,11 +74,18 @@ async function run(cluster: Cluster, fillDisks: () => void) {
   await cluster.agent(leader).stop("SIGKILL");
   await cluster.leader(cluster.others(leader));
   await cluster.launch(leader);
-  await cluster.run("logs", "delete", "bulk/deleted");
+  await cluster.run("logs", "delete", "bulk/deleted", "--yes");
   await untilWritable(cluster);
 
   await exhaust();
-  await cluster.run("logs", "set", "bulk/expired", "--retention-age", "1s");
+  await cluster.run(
+    "logs",
+    "set",
+    "bulk/expired",
+    "--retention-age",
+    "1s",
+    "--yes",
+  );
   await untilWritable(cluster);
 
   acknowledged.delete("bulk/deleted");

@@ -57,7 +57,9 @@ async function operate(kubernetes: Kubernetes): Promise<void> {
   assert.equal(kubernetes.startsCount, 5, "scaling up restarted a pod");
   await untilVoters(kubernetes);
   await kubernetes.install({ replicas: 3 });
-  for (const name of PODS.slice(3)) await kubernetes.run("remove", name);
+  for (const name of PODS.slice(3)) {
+    await kubernetes.run("remove", name, "--yes");
+  }
   await untilVoters(kubernetes);
   // Drain all machines at once. The disruption budget allows only one eviction.
   const gone = (await evictAll(kubernetes)).filter((isGone) => isGone);

@@ -101,7 +101,7 @@ Deno.test("repair accept-loss gives up only the entries of the lost pack", () =>
     await cluster.launch(NODE);
     await workspace.run(["backup", "verify", "--deep", ...cluster.addresses]);
     assert.match(
-      await cluster.run("repair", "accept-loss"),
+      await cluster.run("repair", "accept-loss", "--yes"),
       /lost: offsets \d+ to \d+ of the job IDs, results and schedules of topic mail$/m,
     );
     await until(
@@ -133,16 +133,17 @@ Deno.test("a trim of the ledger gets a node past damage that has no copy", () =>
     await writeFile(path, bytes);
     await rm(path.replace(/segment$/, "index"), { force: true });
     await cluster.launch(NODE);
-    await cluster.run("trim", "--before", "latest");
+    await cluster.run("trim", "--before", "latest", "--yes");
     const output = await cluster.run(
       "trim",
+      "--yes",
       "--log",
       "mail",
       "--before",
       "latest",
     );
     assert.match(output, /proglog trim --log :ledger\/2 --before TIME/);
-    await cluster.run("trim", "--log", ":ledger/2", "--before", "now");
+    await cluster.run("trim", "--log", ":ledger/2", "--before", "now", "--yes");
     await cluster.agent(NODE).untilLogged("dropped damaged entries");
     assert.ok(!await sendKeyed(connect(), "mail", "new"));
   }, { args: ["--segment-bytes-max", "1MiB"] }));

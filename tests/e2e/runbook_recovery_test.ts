@@ -90,14 +90,21 @@ Deno.test("disaster_recovery.md,  Damage: a repair keeps a transaction open, and
     await cluster.agent(NODE).stop("SIGKILL");
     await damageFirstCommand(paths.DATA);
     await cluster.launch(NODE);
-    const trim = ["trim", "--before", `${PADDING_COUNT}`];
+    const trim = ["trim", "--before", `${PADDING_COUNT}`, "--yes"];
     assert.match(
       await cluster.run(...trim, "--dry-run"),
       /stop the consumers first/,
     );
     await cluster.run(...trim);
     for (const log of [DEBITS, CREDITS]) {
-      await cluster.run("trim", "--log", log, "--before", intactOffset);
+      await cluster.run(
+        "trim",
+        "--log",
+        log,
+        "--before",
+        intactOffset,
+        "--yes",
+      );
     }
     await cluster.agent(NODE).untilLogged("dropped damaged entries");
     await assertFenced(ledger, finish);
@@ -135,12 +142,12 @@ for (const home of ["on disk", "in an archive"]) {
 
       finish = await ledger.open();
       const loss = JSON.parse(
-        await cluster.run("repair", "accept-loss", "--json"),
+        await cluster.run("repair", "accept-loss", "--json", "--yes"),
       );
       await assertFenced(ledger, finish);
       const end = Math.max(...loss.lost.map(({ end_offset }) => end_offset));
       for (const log of [DEBITS, CREDITS]) {
-        await cluster.run("trim", "--log", log, "--before", `${end}`);
+        await cluster.run("trim", "--log", log, "--before", `${end}`, "--yes");
       }
       await ledger.check({ mayLose: true });
     }));

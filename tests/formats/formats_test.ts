@@ -190,7 +190,9 @@ async function checkCase(
     await checkTransactions({ client, api, kafka }, expected.transactions);
   }
   if (final === undefined) {
-    if (expected.needsClaim) await archive.call(agent, ["storage", "claim"]);
+    if (expected.needsClaim) {
+      await archive.call(agent, ["storage", "claim", "--yes"]);
+    }
     await archive.call(agent, ["storage", "pack"]);
     if (!hasStore) {
       assert.notDeepEqual(listFiles(archive.directory, `*/${PACKS}`), []);

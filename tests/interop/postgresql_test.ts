@@ -208,7 +208,7 @@ if (IS_FULL_SIZE) {
 
         // The new log is longer than the old one, so the old position would still
         // be valid.
-        await fixture.proglog(["logs", "delete", "orders"]);
+        await fixture.proglog(["logs", "delete", "orders", "--yes"]);
         await fixture.proglog(["logs", "create", "orders"]);
         await fixture.produce(100, 140);
         await fixture.untilRows(70);

@@ -156,6 +156,11 @@ async function startCluster(
     ...["backup", "enable", "--archive", url],
     ...["--endpoint", endpoint, "--region", "us-east-1"],
   );
-  await kafka.nodes.run("backup", "set", `--archive-keep=${RETENTION_MS}ms`);
+  await kafka.nodes.run(
+    "backup",
+    "set",
+    `--archive-keep=${RETENTION_MS}ms`,
+    "--yes",
+  );
   return kafka;
 }

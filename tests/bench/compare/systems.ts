@@ -333,7 +333,7 @@ export class Deployment {
     const path = join(this.#nodes[0]!.directory, "archive");
     await Deno.mkdir(path);
     await this.runCommand("storage", "enable", "--archive", `file://${path}`);
-    await this.runCommand("storage", "set", "--archive-keep", "30s");
+    await this.runCommand("storage", "set", "--archive-keep", "30s", "--yes");
   }
 
   /** Runs a command of proglog's executable against the first node. */

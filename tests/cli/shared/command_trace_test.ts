@@ -46,7 +46,10 @@ Deno.test("a command with --otlp-endpoint is the root span of the agent's spans"
         () => find(name).some(({ node }) => node === "only"),
       );
       assert.equal(await run([...create, "--otlp-endpoint", endpoint]), 1);
-      assert.equal(await run(["logs", "delete", "orders", ...connect]), 0);
+      assert.equal(
+        await run(["logs", "delete", "orders", ...connect, "--yes"]),
+        0,
+      );
     });
   } finally {
     await collector.shutdown();

@@ -75,7 +75,7 @@ Deno.test("a command warns if an attempt without a response may have made its ch
     "queues pause mail",
     "queues schedule mail digest --delete",
     "topics set mail --retention-age 3d",
-    "topics trim mail --before latest",
+    "topics trim mail --before latest --yes",
   ];
   for (const line of lines) {
     const { code, err } = await cluster.runLosingResponse(line);
@@ -89,8 +89,8 @@ Deno.test("a command that fails without a response says that its change may have
   await using cluster = await startCluster();
   await cluster.run("groups reset billing --topic mail --to earliest");
   const lines = [
-    "groups reset billing --by 1",
-    "groups delete billing",
+    "groups reset billing --by 1 --yes",
+    "groups delete billing --yes",
     "queues schedule mail digest --run",
   ];
   for (const line of lines) {
@@ -103,7 +103,7 @@ Deno.test("a command that fails without a response says that its change may have
 Deno.test("a change of several topics does not count one without a response as unchanged", async () => {
   await using cluster = await startCluster();
   for (const name of ["a", "b"]) await cluster.run(`topics create ${name}`);
-  const { err } = await cluster.runLosingResponse("topics delete a b");
+  const { err } = await cluster.runLosingResponse("topics delete a b --yes");
   assert.match(
     err,
     /Stopped at a, which may have changed, after changing 0 of 2 topics/,

@@ -230,7 +230,7 @@ export async function switchClients(migration: Migration): Promise<void> {
 
   // A record's age counts from its timestamp on the source, not from the copy.
   await migration.cluster.nodes.run(
-    ...["topics", "set", "aging", "--retention-age", "1h"],
+    ...["topics", "set", "aging", "--retention-age", "1h", "--yes"],
   );
   await migration.cluster.nodes.run("topics", "release", "aging", "--yes");
   await until(

@@ -42,7 +42,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
       await expect("users create shop --if-not-exists", /keeps/),
       "",
     );
-    await expect("users disable shop", /user shop disabled/);
+    await expect("users disable shop --yes", /user shop disabled/);
     await expect("produce x", /disabled/, withToken(token, 1));
     await expect("users enable shop", /changed/);
     const second = JSON.parse(
@@ -52,12 +52,12 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
       ),
     );
     await expect(
-      `users token revoke ${second.results[0].entry.id}`,
+      `users token revoke ${second.results[0].entry.id} --yes`,
       /removed: token/,
     );
     await expect("produce x", /token/, withToken(second.token, 1));
     await expect("produce x", /^1/, withToken(token));
-    await expect("users token revoke shop", /removed: token/);
+    await expect("users token revoke shop --yes", /removed: token/);
     await expect("users token list shop", /revoked.*revoked/s);
     await expect("users token revoke 000000000000", /token/, FAILS);
     await expect("users token create shpo", /does not exist/, FAILS);
@@ -93,7 +93,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
       input: "correct horse\r\n",
     });
     await expect("users list", /shop +enabled +password/);
-    await expect("users password remove shop", /removed: password/);
+    await expect("users password remove shop --yes", /removed: password/);
   },
 
   async "a revocation names the role or file that still allows the action"(
@@ -107,35 +107,35 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     await expect("access deny staff all:* --dry-run", /write role:staff/);
     await expect("access roles", /staff +old, shop/);
     await expect(
-      "access revoke shop produce:default",
+      "access revoke shop produce:default --yes",
       /shop still has .*staff/,
     );
-    await expect("access deny shop produce:default", /added: deny/);
+    await expect("access deny shop produce:default --yes", /added: deny/);
     await expect("access explain shop produce:default", /is denied/, {
       code: 3,
     });
     assert.doesNotMatch(
       await expect(
-        "access revoke shop produce:default",
+        "access revoke shop produce:default --yes",
         /does not contain "allow shop produce:default"/,
         FAILS,
       ),
       /unchanged/,
     );
     await expect(
-      "access revoke shop produce:default --denial",
+      "access revoke shop produce:default --denial --yes",
       /removed: deny/,
     );
     await expect("access list role:staff", /allow +role:staff +produce:def\*/);
-    await expect("access roles unassign staff shop", /removed/);
-    await expect("access roles delete staff", /removed/);
+    await expect("access roles unassign staff shop --yes", /removed/);
+    await expect("access roles delete staff --yes", /removed/);
     await expect(
-      "access revoke old produce:default",
+      "access revoke old produce:default --yes",
       /old still has .*policy/,
       FAILS,
     );
     await expect("access quotas set shop bytes=1MB logs=5", /bytes=1000000/);
-    await expect("access quotas remove shop bytes", /removed/);
+    await expect("access quotas remove shop bytes --yes", /removed/);
     await expect("access quotas", /LIMIT\nshop +logs +5\n$/);
   },
 
@@ -143,7 +143,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     { expect },
   ) {
     await expect("users create nobody --credential none", /added/);
-    await expect("users delete nobody", /removed/);
+    await expect("users delete nobody --yes", /removed/);
     await expect(
       "users create nobody --certificate $D/root-client.pem",
       /common name/,
@@ -214,9 +214,12 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
   },
 
   async "an import revives no revoked token or deleted user"({ expect }) {
-    await expect("users token revoke leaked --tokens-file $D/tokens", /token/);
-    await expect("users disable gone", /stored no user/);
-    await expect("users delete gone", /removed/);
+    await expect(
+      "users token revoke leaked --tokens-file $D/tokens --yes",
+      /token/,
+    );
+    await expect("users disable gone --yes", /stored no user/);
+    await expect("users delete gone --yes", /removed/);
     await expect("users create gone --credential none", /added/);
     const line =
       "access import --tokens-file $D/tokens --limit *:logs=9 --limit shop:logs=7";
@@ -257,7 +260,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     const { revision } = JSON.parse(
       await expect("access apply $D/rules --dry-run --json", /2 requests/),
     );
-    await expect("users disable shop", /changed/);
+    await expect("users disable shop --yes", /changed/);
     await expect(
       `access apply $D/rules --expect-revision ${revision}`,
       /has revision/,
@@ -271,9 +274,9 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     write("proglog-access 1\nend");
     await expect("access apply $D/rules", /no rules/, FAILS);
     write(exported);
-    await expect("access apply $D/rules", /- role r\napplied 1101/);
+    await expect("access apply $D/rules --yes", /- role r\napplied 1101/);
     assert.equal(await expect("access export", /end/), exported);
-    await expect("users delete shop", /removed/);
+    await expect("users delete shop --yes", /removed/);
     await expect("access apply $D/rules", /"shop" was deleted/, FAILS);
   },
 
@@ -290,7 +293,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     const loss = /reader loses consume,admin:cursor:default:mine/;
     await expect("access grants-only on --dry-run", loss);
     await expect("access grants-only", /^off/);
-    await expect("access grants-only on", /added: setting grants-only/);
+    await expect("access grants-only on --yes", /added: setting grants-only/);
     await expect(
       "consume --cursor other --count 1",
       /grant reader consume:cursor:default:other/,
@@ -300,10 +303,10 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
       on,
       await expect("access export", /setting grants-only/),
     );
-    await expect(`access apply ${off}`, /- setting grants-only/);
-    await expect(`access apply ${on} --json`, loss);
+    await expect(`access apply ${off} --yes`, /- setting grants-only/);
+    await expect(`access apply ${on} --json --yes`, loss);
     await expect("access grants-only --json", /"is_grants_only":true/);
-    await expect("access grants-only off", /removed/);
+    await expect("access grants-only off --yes", /removed/);
   },
 
   async "a concurrent change stops the remaining batches"({ root, expect }) {
@@ -413,7 +416,7 @@ Deno.test("users commands describe a subject of the policy file, an enabled user
       await expect(`users ${command} root`, absent, FAILS);
     }
     await expect("users create shop", /added/);
-    await expect("users disable shop", /changed/);
+    await expect("users disable shop --yes", /changed/);
     await expect("users enable shop", /changed: user shop enabled/);
     await expect(
       "users token revoke shop --dry-run",

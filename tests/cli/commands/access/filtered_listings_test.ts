@@ -34,10 +34,10 @@ Deno.test("a listing says on stderr that permissions filter it, and names nothin
 
     await expect("access grant a consume:*", /added/);
     assert.equal((await run("queues list", user)).err, "");
-    await expect("access grants-only on", /added/);
+    await expect("access grants-only on --yes", /added/);
     assert.match((await run("queues list", user)).err, /describe:queue:\*/);
     assert.equal((await run("topics list", user)).err, "");
-    await expect("access deny * describe:secret --force", /added/);
+    await expect("access deny * describe:secret --force --yes", /added/);
     assert.match((await run("topics list", user)).err, NOTE);
     assert.equal((await run("topics list shop-", user)).err, "");
   }));

@@ -42,7 +42,7 @@ Deno.test("docs/deployment.md: the operator sees everything, and may run the com
     const ops = await createUser(cluster, "ops", grants);
     for (
       const line of [
-        "access grants-only on",
+        "access grants-only on --yes",
         "topics create orders",
         "produce --topic orders a b",
         "queues set orders",
@@ -59,7 +59,7 @@ Deno.test("docs/deployment.md: the operator sees everything, and may run the com
     for (
       const line of [
         "groups describe billing",
-        "groups reset billing --topic orders --to latest",
+        "groups reset billing --topic orders --to latest --yes",
         "queues failures orders",
         "queues pause orders",
         "topics set orders --retention-age 7d",
@@ -67,7 +67,7 @@ Deno.test("docs/deployment.md: the operator sees everything, and may run the com
         "backup take $D/backup",
         "backup enable --archive file://$D --dry-run",
         "users create shop --grant produce,consume:orders --grant consume:group:billing --grant consume:queue:orders:workers",
-        "users disable shop",
+        "users disable shop --yes",
         "topics delete orders --yes",
       ]
     ) await ops(line);
@@ -80,7 +80,7 @@ Deno.test("docs/security.md: a team uses cursors, groups and queues on its own t
       /create and use own topics +\| `(.*)`/,
     );
     const shop = await createUser(cluster, "shop", grants);
-    await cluster.expect("access grants-only on", /added/);
+    await cluster.expect("access grants-only on --yes", /added/);
     await cluster.expect("topics create salaries", /salaries/);
     for (
       const line of [

@@ -51,7 +51,7 @@ Deno.test("every revocation names the schedules that rely on the access", () =>
     const unrelated = await run("access revoke shop consume:orders");
     assert.doesNotMatch(unrelated.err, /schedule/);
 
-    await expect("users delete shop", REMOVAL);
+    await expect("users delete shop --yes", REMOVAL);
     assert.match((await run("doctor")).out, /promo/);
     await expect("queues schedule orders promo --delete", /deleted/);
     assert.doesNotMatch((await run("doctor")).out, /promo/);
@@ -62,7 +62,7 @@ Deno.test("the revocation of a certificate names the schedules of its user", () 
     await expect("topics create orders", /orders/);
     await expect("access grant nobody produce:orders", /added/);
     await expect("queues schedule orders a x --every 1h --as nobody", /set/);
-    await expect("users cert revoke nobody", /schedule "a" .* by nobody/);
+    await expect("users cert revoke nobody --yes", /schedule "a" .* by nobody/);
   }));
 
 Deno.test("the user that last declared a schedule is its author", () =>
@@ -76,7 +76,7 @@ Deno.test("the user that last declared a schedule is its author", () =>
     await expect(declare, /set/, shop);
     await expect("queues schedule orders", /AUTHOR +DATA\n.* shop +unwanted/);
     assert.equal(await listNotes(), "");
-    await expect("users disable shop", REMOVAL);
+    await expect("users disable shop --yes", REMOVAL);
     assert.match(await listNotes(), REMOVAL);
     await expect(declare, /unchanged/);
     await expect("queues schedule orders --json", /"author":"root"/);
@@ -91,7 +91,7 @@ Deno.test("a note quotes the ID of a schedule, and hides it from a caller that c
     const monitor = await createUser(cluster, "eye --grant describe:cluster");
     await expect("queues schedule --every 1h -- orders -a;b", /set/, shop);
     await expect(
-      "users disable shop",
+      "users disable shop --yes",
       /`proglog queues schedule --delete -- orders '-a;b'`/,
     );
     const { out } = await run("doctor --json", monitor);

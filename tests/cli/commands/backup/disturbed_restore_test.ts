@@ -40,15 +40,17 @@ async function resumeAfter(change: string) {
 }
 
 Deno.test("backup restore warns of the records that a trim has deleted meanwhile", async () => {
-  const { code, err } = await resumeAfter("topics trim pay -p 1 --before 2");
+  const { code, err } = await resumeAfter(
+    "topics trim pay -p 1 --before 2 --yes",
+  );
   assert.equal(code, 0, err);
   assert.match(err, /partition 1 of topic pay lacks .* before offset 2/);
 });
 
 for (
   const change of [
-    "topics trim pay --before latest",
-    "topics grow pay --partitions 3",
+    "topics trim pay --before latest --yes",
+    "topics grow pay --partitions 3 --yes",
   ]
 ) {
   Deno.test(`backup restore does not offer to resume after ${change}`, async () => {

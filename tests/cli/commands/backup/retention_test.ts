@@ -113,11 +113,11 @@ for (const selection of [[], ["--log", "old,large,stream,safe"]]) {
       /"typo": it does not exist/,
     );
     assert.match(
-      await run(cluster, "logs", "release", "stream"),
+      await run(cluster, "logs", "release", "stream", "--yes"),
       /released 1 paused log/,
     );
     await assert.rejects(cluster.values("stream"), { code: "not_found" });
-    await run(cluster, "logs", "release", "--all");
+    await run(cluster, "logs", "release", "--all", "--yes");
     assert.equal((await cluster.client.status()).pausedLogCount, 0);
   });
 }
@@ -145,7 +145,7 @@ Deno.test("restore pauses all logs if one has no room for the label", async () =
     /use --all/,
   );
   assert.match(
-    await run(cluster, "logs", "release", "--all"),
+    await run(cluster, "logs", "release", "--all", "--yes"),
     /retention will delete 1 record/,
   );
   assert.equal((await cluster.client.status()).pausedLogCount, 0);
@@ -217,7 +217,7 @@ for (const target of ["an unpinned", "a pinned"]) {
     const { pausedLogs, featureLevel } = await cluster.client.status();
     assert.deepEqual(pausedLogs, ["default"]);
     assert.equal(featureLevel.level >= 10, !isPinned);
-    await run(cluster, "logs", "release", "--all");
+    await run(cluster, "logs", "release", "--all", "--yes");
     assert.equal((await cluster.client.status()).pausedLogCount, 0);
   });
 }

@@ -75,7 +75,7 @@ Deno.test("doctor history lists a disabled user, and no change that widens acces
     await expect("access grants-only on --yes", /added/);
     await expect("access grants-only off --yes", /removed/);
     await expect("access quotas set shop logs=5", /added/);
-    await expect("access quotas remove shop logs", /removed/);
+    await expect("access quotas remove shop logs --yes", /removed/);
     const history = await expect("doctor history", /withdrawn/);
     assert.deepEqual(history.match(/(?<=withdrawn \().*(?=\))/g), [
       "updated user shop disabled",

@@ -118,7 +118,7 @@ Deno.test("doctor reports a reader whose unread records retention will soon dele
   await using cluster = await TestCluster.start();
   for (const [topic, limit] of [["pay", "20m"], ["mail", "2h"]]) {
     await cluster.create(topic, "a", "b");
-    await run(cluster, `topics set ${topic} --retention-age ${limit}`);
+    await run(cluster, `topics set ${topic} --retention-age ${limit} --yes`);
     await run(cluster, `groups reset g-${topic} -t ${topic} --to 0 --yes`);
   }
   assert.doesNotMatch(await runDoctor(cluster), /will delete/);

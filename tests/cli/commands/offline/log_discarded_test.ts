@@ -102,7 +102,7 @@ Deno.test("log discarded prints the intact records, and then reports damage", ()
 
 Deno.test("log discarded --delete removes all files, and cannot select a log", () =>
   withData(async (data) => {
-    const command = ["log", "discarded", data, "--delete"];
+    const command = ["log", "discarded", data, "--delete", "--yes"];
     assert.equal((await proglog([...command, "--log=orders"])).code, 2);
     assert.equal((await proglog(command)).out.match(/^deleted /gm)?.length, 2);
     assert.match((await proglog(command)).err, /has no discarded entries/);
@@ -110,7 +110,7 @@ Deno.test("log discarded --delete removes all files, and cannot select a log", (
 
 Deno.test("log discarded --delete --dry-run keeps the files that --yes deletes", () =>
   withData(async (data) => {
-    const command = ["log", "discarded", data, "--delete"];
+    const command = ["log", "discarded", data, "--delete", "--yes"];
     const plan = (await proglog([...command, "--dry-run"])).out;
     assert.equal(plan.match(/^would delete /gm)?.length, 2);
     const { out } = await proglog([...command, "--yes"]);

@@ -165,7 +165,7 @@ Deno.test("queues show --wait reports a result, a failure, a cancellation and a 
     assert.equal(open.code, 1);
     assert.match(open.err, /has not finished .* it is delayed/);
     assert.match(
-      (await run("queues discard mail --id late --drop")).out,
+      (await run("queues discard mail --id late --drop --yes")).out,
       /^discarded job late of/,
     );
     const canceled = await wait("late");
@@ -266,7 +266,7 @@ Deno.test("queues show and topics trim claim only what has happened to a job", (
     await run("queues set one");
     for (const id of ["corrected", "trimmed"]) {
       await run(`produce --topic one --job-id ${id} 1`);
-      await run(`queues discard one --id ${id}`);
+      await run(`queues discard one --id ${id} --yes`);
       await run(`queues show one --id ${id} --wait 1m`);
     }
     await run("produce --topic one --job-id waiting --delay 1d 1");

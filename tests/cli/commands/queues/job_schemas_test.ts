@@ -114,7 +114,7 @@ Deno.test("queues retry --value keeps the schema of a job whose data does not de
   await fixture.output("queues set jobs");
   const values = [encode("{}"), frame(999, [1])];
   await client.produce(values.map((value) => ({ value })), { log: "jobs" });
-  await fixture.output("queues discard jobs 0 1");
+  await fixture.output("queues discard jobs 0 1 --yes");
   const retry = (offset: number) =>
     `queues retry jobs ${offset} --value {"to":1}`;
 

@@ -18,8 +18,8 @@ Deno.test("commands print and accept the taught names of partitions and readers"
   await run("groups reset billing --topic orders --to earliest");
   await run("produce --topic orders --partition 1 a");
   await run("produce --topic sessions/42 b");
-  await run("queues discard -t orders -p 1 --queue packers 0");
-  await run("queues discard sessions/42 0");
+  await run("queues discard -t orders -p 1 --queue packers 0 --yes");
+  await run("queues discard sessions/42 0 --yes");
 
   await t.step("no output has a stored name", async () => {
     const lines = [

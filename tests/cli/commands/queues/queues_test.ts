@@ -72,10 +72,10 @@ Deno.test("queues retry and discard print a plan, and fail for a job that they s
     );
     assert.match(retried.err, /Cannot retry job 0: it is finished/);
     assert.equal(retried.code, 1);
-    await run("queues discard jobs 2 4 --reason cancelled");
+    await run("queues discard jobs 2 4 --reason cancelled --yes");
     await until("both are dead", async () => (await worker.info()).open === 3);
     assert.match((await run("queues failures jobs")).out, /^4 .* cancelled$/m);
-    const all = await run("queues discard jobs --all dead --json");
+    const all = await run("queues discard jobs --all dead --json --yes");
     assert.partialDeepStrictEqual(JSON.parse(all.out), {
       done: true,
       jobs: [{ offset: 2, state: "dead" }, { offset: 4, state: "dead" }],
@@ -288,7 +288,7 @@ Deno.test("a plan names the open jobs whose deletion health then reports", () =>
       assert.match(out, new RegExp(`deletes ${count} open jobs`), err);
     }
     assert.match(
-      (await run("trim --log jobs --before 3")).out,
+      (await run("trim --log jobs --before 3 --yes")).out,
       /deletes 2 open jobs/,
     );
     assert.match((await run("health")).out, /has deleted 2 open jobs/);
@@ -314,7 +314,7 @@ Deno.test("queues show reports a job that was dropped by offset as canceled", ()
     await produce(client, ["a"]);
     await client.queues.put(MAIL);
     assert.match(
-      (await run("queues discard jobs 0 --drop")).out,
+      (await run("queues discard jobs 0 --drop --yes")).out,
       /1 waiting job: canceled/,
     );
     const { out } = await run("queues show jobs 0");

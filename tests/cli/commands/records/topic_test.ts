@@ -68,7 +68,7 @@ Deno.test("--topic covers all partitions, and --log warns that it does not", asy
       "consume --log users",
       "consume --log users --cursor first --count 1",
       "produce --log users --key abc --tombstone",
-      "trim --log users --before 2",
+      "trim --log users --before 2 --yes",
     ];
     for (const line of lines) assert.match((await run(line)).err, WARNING);
     assert.equal(await read("--partition 0 --partition 3"), "3:c 3:d ");
@@ -89,7 +89,7 @@ Deno.test("--topic covers all partitions, and --log warns that it does not", asy
   });
 
   await t.step("trim deletes from all partitions", async () => {
-    const line = "trim --topic users --before 0s --json";
+    const line = "trim --topic users --before 0s --json --yes";
     assert.equal(JSON.parse(await output(`${line} --dry-run`)).records, 5);
     assert.equal(JSON.parse(await output(line)).records, 5);
     assert.equal(await read("--offset earliest"), "");

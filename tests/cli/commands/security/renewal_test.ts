@@ -10,7 +10,7 @@ import {
 /** Makes root a recreated user, and revokes the certificate of nobody by its key ID. */
 async function prepare({ expect }: SecureCluster): Promise<void> {
   await expect("users create root --credential none", /added/);
-  await expect("users delete root --force", /removed/);
+  await expect("users delete root --force --yes", /removed/);
   await expect("access recover", /root-client.pem/);
   await expect(
     "users create nobody --certificate $D/nobody-client.pem",

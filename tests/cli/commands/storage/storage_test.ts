@@ -275,7 +275,7 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
   assert.match((await cluster.run(["explain"])).out, /only found a missing/);
 
   const acceptLoss = (...args: string[]) =>
-    cluster.run(["storage", "accept-loss", ...args]);
+    cluster.run(["storage", "accept-loss", ...args, "--yes"]);
   await cluster.client.produce("d", { log: "orders" });
   assert.match((await acceptLoss("--log", "order")).err, /no topic "order"/);
   assert.match((await acceptLoss("--log", "")).err, /log.* empty/);

@@ -72,7 +72,7 @@ const TABLE: Record<string, readonly Row[]> = {
     partial(
       "trim --log $T --before 1 --dry-run",
       /delete 1 record/,
-      "topics trim $T",
+      "topics trim $T --yes",
     ),
     whole("trim --topic $T --before 1ms --dry-run", /delete 3 records/),
   ],
@@ -83,15 +83,15 @@ const TABLE: Record<string, readonly Row[]> = {
   work: [
     {
       ...partial("work --log $T --requeue", /1/, "work --topic $T"),
-      before: "queues discard $T 0",
+      before: "queues discard $T 0 --yes",
     },
     {
       ...partial("work $T --requeue", /1/, "work --topic $T"),
-      before: "queues discard $T 0",
+      before: "queues discard $T 0 --yes",
     },
     {
       ...whole("work --topic $T --requeue", /1/),
-      before: "queues discard $T/2 0",
+      before: "queues discard $T/2 0 --yes",
     },
   ],
   "queues list": [
@@ -111,9 +111,9 @@ const TABLE: Record<string, readonly Row[]> = {
       "queues retry --topic $T --all dead",
       /(retried job 0 of queue q of topic .*){3}/s,
     ),
-    before: "queues discard --topic $T --all ready",
+    before: "queues discard --topic $T --all ready --yes",
   }],
-  "queues discard": [...jobs("discard $T 0", /discarded job 0/), {
+  "queues discard --yes": [...jobs("discard $T 0", /discarded job 0/), {
     ...whole("queues discard --topic $T 0", /choose one with --partition/),
     code: 1,
   }],
@@ -134,22 +134,24 @@ const TABLE: Record<string, readonly Row[]> = {
   "topics set": [
     whole("topics set $T --retention-age 1ms --dry-run", /delete 3 records/),
   ],
-  "topics grow": [whole("topics grow $T --partitions 4", /to 4 partitions/)],
-  "topics delete": [whole("topics delete $T", /deleted 3 records/)],
+  "topics grow --yes": [
+    whole("topics grow $T --partitions 4", /to 4 partitions/),
+  ],
+  "topics delete --yes": [whole("topics delete $T", /deleted 3 records/)],
   "topics rename": [{
     ...whole("topics rename $T new", /proglog copy --topic/),
     code: 1,
   }],
   "topics release": [{
     ...whole(
-      "topics release $T",
+      "topics release $T --yes",
       /released 1 paused partition\npartition 2 of topic t\d+: /,
     ),
     before: "topics set $T -p 2 --label proglog.retention-pause=confirmed",
   }],
   "topics trim": [
-    whole("topics trim $T --before latest", /deleted 3 records/),
-    whole("topics trim $T -p 0 --before 1", /deleted 1 record/),
+    whole("topics trim $T --before latest --yes", /deleted 3 records/),
+    whole("topics trim $T -p 0 --before 1 --yes", /deleted 1 record/),
     {
       ...whole("topics trim $T --before 1", /choose one with --partition/),
       code: 1,
@@ -159,13 +161,13 @@ const TABLE: Record<string, readonly Row[]> = {
     whole("groups describe c --kind cursor --topic $T", /lag +3 records/),
   ],
   "groups delete": [
-    whole("groups delete c --kind cursor --topic $T", /(\nc .*){3}/),
+    whole("groups delete c --kind cursor --topic $T --yes", /(\nc .*){3}/),
   ],
   "groups list": [
     whole("groups list --topic $T", /\ngt\d+ +group +t\d+ +Empty +0 +3 /),
   ],
   "groups reset": [
-    whole("groups reset g$T --topic $T --to latest", /skips 3 records/),
+    whole("groups reset g$T --topic $T --to latest --yes", /skips 3 records/),
   ],
   "cursors list": [
     partial("cursors list --log $T", /\nt\d+ +c /, "groups list --topic $T"),
@@ -173,19 +175,19 @@ const TABLE: Record<string, readonly Row[]> = {
   ],
   "cursors reset": [
     partial(
-      "cursors reset c --log $T --to 1",
+      "cursors reset c --log $T --to 1 --yes",
       /READER\nc .*\n[^c]/,
       "groups reset c --kind cursor --topic $T",
     ),
-    whole("cursors reset c --topic $T --to 1", /(\nc .*){3}/),
+    whole("cursors reset c --topic $T --to 1 --yes", /(\nc .*){3}/),
   ],
   "cursors delete": [
     partial(
-      "cursors delete c --log $T",
+      "cursors delete c --log $T --yes",
       /READER\nc .*\n[^c]/,
       "groups delete c --kind cursor --topic $T",
     ),
-    whole("cursors delete c --topic $T", /(\nc .*){3}/),
+    whole("cursors delete c --topic $T --yes", /(\nc .*){3}/),
   ],
   "logs create": [{ ...whole("logs create $T", /already exists/), code: 1 }],
   "logs describe": [
@@ -197,12 +199,12 @@ const TABLE: Record<string, readonly Row[]> = {
     code: 1,
   }],
   "logs release": [{
-    ...whole("logs release $T", /released 1 paused log\nt\d+\/2: /),
+    ...whole("logs release $T --yes", /released 1 paused log\nt\d+\/2: /),
     before: "logs set $T/2 --label proglog.retention-pause=confirmed",
   }],
   "logs delete": [
     { ...whole("logs delete $T", /--topic|topics delete/), code: 1 },
-    whole("logs delete $T --topic", /deleted 3 records/),
+    whole("logs delete $T --topic --yes", /deleted 3 records/),
   ],
   // All logs have the same leader.
   "transfer-leader": [{

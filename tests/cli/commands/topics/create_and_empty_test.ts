@@ -64,7 +64,7 @@ Deno.test("trim --before latest keeps the settings and the withheld records", as
   await using kafka = await KafkaClient.connect(cluster.kafkaPort);
   const { client } = cluster;
   const trim = (options: string) =>
-    cluster.run(`trim --before latest ${options}`.split(" "));
+    cluster.run(`trim --before latest ${options} --yes`.split(" "));
   const count = async () => (await client.topics.describe("t")).recordCount;
   const configs = { "retention.ms": "86400000" };
   await client.topics.create("t", { partitionCount: 4, configs });

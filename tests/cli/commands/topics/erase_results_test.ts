@@ -32,7 +32,7 @@ Deno.test("listings and doctor show hidden space, and the printed remedy erases 
   assert.match(await run("topics describe mail"), /hidden +1\.5 MB/);
   assert.match(await run("topics list --json"), /"hidden_bytes": ?15\d{5}/);
 
-  await run("topics trim mail --erase-result-of 0");
+  await run("topics trim mail --erase-result-of 0 --yes");
   assert.equal((await queue.get(0)).result, undefined);
   for (const flag of ["--dry-run", "--yes"]) {
     const out = await run(
@@ -43,7 +43,7 @@ Deno.test("listings and doctor show hidden space, and the printed remedy erases 
   }
   assert.equal((await queue.get(1)).result, undefined);
   assert.match((await queue.get(2)).result, /^secret/);
-  assert.match(await run("topics trim mail --before 3"), /jobs remain/);
+  assert.match(await run("topics trim mail --before 3 --yes"), /jobs remain/);
   assert.equal((await cluster.run(["topics", "trim", "mail"])).code, 2);
 
   const check = (diskFreeBytes: bigint) =>

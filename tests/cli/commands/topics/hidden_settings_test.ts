@@ -5,7 +5,7 @@ Deno.test("describe does not report defaults in place of hidden settings", () =>
   withSecureCluster(async ({ expect }) => {
     await expect("topics create orders", /created/);
     const token = await expect("users create a --grant consume:orders", /add/);
-    await expect("access deny a describe-configs:orders", /deny/);
+    await expect("access deny a describe-configs:orders --yes", /deny/);
     const user = { env: { PROGLOG_AUTH_TOKEN: token.trim() } };
     await expect(
       "topics describe orders",

@@ -69,12 +69,12 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
 
     await t.step("a name on several topics is ambiguous", async () => {
       await expect(
-        "groups delete c --kind cursor",
+        "groups delete c --kind cursor --yes",
         /--topic t or --kind cursor --topic t\/7/,
         { code: 1 },
       );
       await expect(
-        "groups reset c --kind cursor --topic t -p 1 --by 1",
+        "groups reset c --kind cursor --topic t -p 1 --by 1 --yes",
         /^moved cursor c/,
       );
       assert.deepEqual(await readOffsets("c --kind cursor --topic t"), [1, 2]);
@@ -103,7 +103,7 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
         assert.deepEqual(await readOffsets("g2"), [1, 2]);
         await expect("groups reset c2 --from c --topic t", /reset cursor "c2"/);
         assert.deepEqual(await readOffsets("c2 --kind cursor"), [1, 2]);
-        await expect("groups reset c2 --from g", /skips 1 record/);
+        await expect("groups reset c2 --from g --yes", /skips 1 record/);
         assert.deepEqual(await readOffsets("c2 --kind cursor"), [2, 2]);
         await expect("groups reset x --from nope", /no consumer group "nope"/, {
           code: 1,
@@ -141,7 +141,7 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
         assert.deepEqual(await readOffsets("c2 --kind cursor"), [2, 2]);
         const undo = replace(TERMINAL_PROMPTER, "isInteractive", true);
         await expect(
-          "groups delete c2",
+          "groups delete c2 --yes",
           /ambiguous: choose with --kind group or/,
           { code: 1 },
         ).finally(undo);
@@ -151,9 +151,9 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
     await t.step(
       "delete removes a cursor or a queue only by its name",
       async () => {
-        await expect("groups delete --prefix c", /^deleted 1 group/);
+        await expect("groups delete --prefix c --yes", /^deleted 1 group/);
         await expect("groups delete --prefix q", /^deleted 0 groups/);
-        await expect("groups reset q --kind queue --to latest", /^moved/);
+        await expect("groups reset q --kind queue --to latest --yes", /^moved/);
         for (
           const name of [
             "c2 --kind cursor",

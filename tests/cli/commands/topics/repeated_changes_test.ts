@@ -7,7 +7,7 @@ Deno.test("topics trim says that it deleted records only if it did", () =>
     await expect("topics create t", /created/);
     await expect("produce -t t a b", /1/);
     for (const before of ["1", "latest"]) {
-      const trim = `topics trim t --before ${before}`;
+      const trim = `topics trim t --before ${before} --yes`;
       await expect(trim, /^deleted the records of topic t/);
       await expect(trim, /^deleted no records of topic t/);
       await expect(`${trim} --dry-run`, /^would delete no records of topic t/);
@@ -22,7 +22,7 @@ Deno.test("groups reset says that it moved a cursor or a queue only if it did", 
     await expect("produce -t t a b", /1/);
     await expect("consume -t t --cursor c -n 1", /a/);
     for (const [kind, name] of [["cursor", "c"], ["queue", "t"]]) {
-      const reset = `groups reset ${name} --kind ${kind} --to latest`;
+      const reset = `groups reset ${name} --kind ${kind} --to latest --yes`;
       await expect(reset, /^moved /);
       await expect(reset, /^did not need to move /);
       await expect(`${reset} --dry-run`, /^would not need to move /);
@@ -83,7 +83,7 @@ Deno.test("doctor history says that a reader was reset only if it moved", () =>
     await expect("produce -t t a b", /1/);
     await expect("consume -t t --cursor c -n 1", /a/);
     for (const reader of ["g -t t", "c --kind cursor"]) {
-      await expect(`groups reset ${reader} --to latest`, /./);
+      await expect(`groups reset ${reader} --to latest --yes`, /./);
       await expect(`groups reset ${reader} --to latest`, /./);
     }
     const history = await expect("doctor history", /because root/);

@@ -18,6 +18,6 @@ Deno.test("topics describe explains the origin of a restored topic instead of it
     assert.doesNotMatch(text, /restored-from/);
   }
   assert.doesNotMatch(await run("topics describe pay"), /restored/);
-  await run("topics grow copy --partitions 2");
+  await run("topics grow copy --partitions 2 --yes");
   assert.match(await run("topics describe copy"), /^restored +from a backup$/m);
 });

@@ -150,7 +150,7 @@ Deno.test("proglog topics changes several topics", (t) =>
         );
         assert.equal((await root.logs.describe("d2/1")).retentionMs, 3_600_000);
         const { out } = await run(
-          "topics trim --prefix d --before latest --json",
+          "topics trim --prefix d --before latest --json --yes",
         );
         assert.deepEqual(
           out.trim().split("\n").map((line) => JSON.parse(line).name),
@@ -171,10 +171,10 @@ Deno.test("proglog topics changes several topics", (t) =>
         /^changed/,
       );
       await expect(
-        "topics release --prefix d1",
+        "topics release --prefix d1 --yes",
         /^released 2 paused partitions/,
       );
-      await expect("topics delete --prefix d", /skips default/);
+      await expect("topics delete --prefix d --yes", /skips default/);
       assert.deepEqual(await list(), ["default:1"]);
     });
   }));
@@ -208,7 +208,7 @@ Deno.test("proglog topics delete names the dead-letter logs that remain", () =>
       await root.logs.create(name);
     }
     assert.equal((await run("topics delete a a.dead --dry-run")).err, "");
-    const { err, code } = await run("topics delete mail");
+    const { err, code } = await run("topics delete mail --yes");
     assert.equal(code, 0);
     assert.match(err, /`proglog topics delete mail.dead mail\/1.dead`\n$/);
   }));

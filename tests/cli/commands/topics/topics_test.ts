@@ -46,7 +46,7 @@ Deno.test("proglog topics changes all partitions of a topic", async (t) => {
 
   await t.step("set applies to present and future partitions", async () => {
     assert.ok((await json("topics set orders --retention-age 1h")).done);
-    await json("topics grow orders --partitions 4");
+    await json("topics grow orders --partitions 4 --yes");
     const logs = [...PARTITIONS, "orders/3"];
     assert.deepEqual(await readRetention(logs), Array(4).fill(3_600_000));
     await json("topics set orders --unset retention.ms");
@@ -94,16 +94,19 @@ Deno.test("proglog topics changes all partitions of a topic", async (t) => {
   );
 
   await t.step("cursors reset and delete cover the topic", async () => {
-    const { out } = await run("cursors reset c --topic orders --to latest", {
-      PROGLOG_LOG: "u",
-    });
+    const { out } = await run(
+      "cursors reset c --topic orders --to latest --yes",
+      {
+        PROGLOG_LOG: "u",
+      },
+    );
     assert.match(out, /does not exist in 1 of 4 partitions/);
     assert.deepEqual(await readCursors(), [
       "orders@3",
       "orders/1@2",
       "orders/2@2",
     ]);
-    await json("cursors delete c --topic orders");
+    await json("cursors delete c --topic orders --yes");
     assert.deepEqual(await readCursors(), []);
     assert.equal((await json("cursors list --log u")).cursors.length, 1);
     const { err } = await run("cursors delete c --topic orders");
@@ -117,7 +120,7 @@ Deno.test("proglog topics changes all partitions of a topic", async (t) => {
 
   await t.step("delete removes all partitions", async () => {
     assert.equal((await json("topics delete orders --dry-run")).records, 7);
-    await json("topics delete orders");
+    await json("topics delete orders --yes");
     assert.deepEqual((await json("logs list orders")).logs, []);
   });
 });

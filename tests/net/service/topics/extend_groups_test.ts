@@ -67,7 +67,7 @@ Deno.test("topics grow warns of a group that it cannot extend, with a remedy tha
     () => Promise.reject(new ProglogError("not_leader", "The term has ended")),
   );
   const { code, out, err } = await cluster
-    .run("topics grow orders --partitions 3 --json".split(" "))
+    .run("topics grow orders --partitions 3 --json --yes".split(" "))
     .finally(() => write.mock.restore());
   assert.equal(code, 0, err);
   assert.doesNotMatch(out, /warning/);

@@ -479,7 +479,7 @@ Deno.test("ClusterCopy", async (t) => {
     await client.topics.set("holes", { configs: { "retention.ms": "1" } });
     await assertBound("release holes");
     await client.topics.set("holes", { configs: { "retention.ms": "-1" } });
-    await cluster.run(["topics", "release", "holes"]);
+    await cluster.run(["topics", "release", "holes", "--yes"]);
     await assertBound("set holes --retention-age 1ms");
   });
 
@@ -577,7 +577,7 @@ Deno.test("ClusterCopy", async (t) => {
     await run("gone");
     source.topics.delete("gone");
     assert.match(await run("gone"), /^blocked\ngone: The source has deleted/);
-    await cluster.run(["topics", "release", "gone"]);
+    await cluster.run(["topics", "release", "gone", "--yes"]);
     assert.match(await run("gone"), /^blocked\n/, "no topic remains");
     source.add("gone-not", []);
     assert.match(await run("gone*"), /^can_switch\ngone: The source has del/);

@@ -226,7 +226,7 @@ Deno.test("the remedies of a copy", async (t) => {
   await t.step("a release names the logs of an unfinished copy", async () => {
     source.add("unfinished", batches(0, 3));
     await run("unfinished");
-    const args = ["topics", "release", "--prefix", "unfinished"];
+    const args = ["topics", "release", "--prefix", "unfinished", "--yes"];
     assert.match((await cluster.run(args)).out, /stays paused in unfinished, /);
   });
 
@@ -679,7 +679,7 @@ Deno.test("the remedies of a copy", async (t) => {
       await run("lively", "release");
       await write("lively");
       await client.groups.reset("live", { topics: ["lively"], offset: 4 });
-      await cluster.run(["topics", "release", "lively"]);
+      await cluster.run(["topics", "release", "lively", "--yes"]);
       const copy = await start("lively");
       await advance(copy);
       await write("lively");

@@ -41,7 +41,7 @@ export async function describeFormerOwners(
       warnings.push(
         `warning: after the restore, you own ${
           formatNames(names, names.length)
-        } instead of ${owner}, who needs a grant to use a cursor, to change a queue, or to cancel or replace its jobs: \`${
+        } instead of ${owner}, who needs a grant: \`${
           formatCommand("access grant", [owner, ...permissions])
         }\``,
       );

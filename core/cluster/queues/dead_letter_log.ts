@@ -30,6 +30,16 @@ export function isInternalCursor({ name }: Pick<CursorRef, "name">): boolean {
   return name === RESOLVED_QUEUE;
 }
 
+/** Reports whether a cursor or queue of a log records which dead letters are resolved. */
+export function resolvesLetters(
+  logName: string,
+  cursor: Pick<CursorRef, "name">,
+): boolean {
+  return isInternalCursor(cursor) ||
+    (cursor.name === REQUEUE_CURSOR &&
+      logName.endsWith(DEAD_LETTER_LOG_SUFFIX));
+}
+
 /**
  * Returns the name of a log's dead-letter log: "NAME.dead". If that is too
  * long, the end of NAME is replaced with a checksum of the whole name.

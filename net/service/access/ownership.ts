@@ -35,6 +35,8 @@ export interface Resource extends ResourceName {
   readonly createdBy: string | undefined;
   /** Whether it is the future cursor of a queue or group, whose grant then suffices. */
   readonly isImplied?: boolean;
+  /** Whether it records which dead jobs are resolved, for all queues of a topic. */
+  readonly resolvesDeadJobs?: boolean;
 }
 
 /**
@@ -146,7 +148,7 @@ export function decideAccess(
   const use = getUseAction(resource.kind);
   // With grants alone, a grant to use a resource takes the place of ownership, so it also
   // creates the resource. The setting thus never gives anyone more access.
-  const owned = decideByOwnership(subject, resource, access);
+  const owned = decideByOwnership(rules, subject, resource, access);
   const open = owned &&
     (needsGrant(rules, subject, resource)
       ? isUsing(access) && (byGrant(use) ?? byFile(use))
@@ -199,17 +201,37 @@ function isUsing(access: Access): boolean {
   return access === "use" || access === "describe";
 }
 
-/** Returns a decision if a subject needs no grant for a resource whose name is not reserved. */
+/**
+ * Returns a decision if a subject needs no grant for a resource whose name is not
+ * reserved. Only its creator may change a resource, because others may depend on it.
+ */
 function decideByOwnership(
+  rules: AccessRules,
   subject: string,
-  { kind, createdBy = "" }: Resource,
+  resource: Resource,
   access: Access,
 ): Decision | undefined {
+  const { kind, createdBy } = resource;
   const allowed = { isAllowed: true, source: "ownership" } as const;
-  if (createdBy === "") return { ...allowed, basis: "unowned" };
+  const isReading = access === "describe" || access === "describe-configs";
+  if (!isReading && isSharedDeadJobState(rules, subject, resource)) {
+    return undefined;
+  }
+  if (createdBy === undefined) return { ...allowed, basis: "new" };
   if (createdBy === subject) return { ...allowed, basis: "creator" };
-  const isWorker = kind === "queue" && isUsing(access);
-  return isWorker ? { ...allowed, basis: "reader" } : undefined;
+  const isVisible = createdBy === ""
+    ? isReading
+    : kind === "queue" && access === "describe";
+  return isVisible ? { ...allowed, basis: "visible" } : undefined;
+}
+
+/** Reports whether a resource resolves dead jobs in a log that a subject can only read. */
+function isSharedDeadJobState(
+  rules: AccessRules,
+  subject: string,
+  { resolvesDeadJobs = false, log = "" }: Resource,
+): boolean {
+  return resolvesDeadJobs && !rules.decide(subject, log, "produce").isAllowed;
 }
 
 /** Returns a permission on logs that gives full access to a resource. */
@@ -260,6 +282,10 @@ function explainDenial(
   }
   const reason = rules.isReserved(resource)
     ? "the policy reserves its name"
+    : isSharedDeadJobState(rules, subject, resource)
+    ? "it records which dead jobs are resolved"
+    : createdBy === ""
+    ? "it has no owner"
     : `${createdBy} created it`;
   // Once the cluster stores rules, the error ends with the one grant that is needed.
   if (rules.view.revision > 0) return `${verb} ${description}: ${reason}`;

@@ -73,8 +73,8 @@ export function explain(
   if (decision.source === "ownership") {
     const reasons = {
       creator: `${subject} created it`,
-      reader: "every reader of the topic may work on its queues",
-      unowned: "nobody owns it, and its name is not reserved",
+      visible: "seeing it needs no grant",
+      new: "it does not exist, and its name is not reserved",
     };
     return {
       isAllowed: true,

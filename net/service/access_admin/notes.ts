@@ -39,7 +39,6 @@ import {
 } from "./survey.ts";
 import { type ChangeContext, isAdministrator } from "./authority.ts";
 import { isRemoved } from "./plan.ts";
-import { EVERYONE } from "./recovery.ts";
 import {
   listOrphanedScheduleNotes,
   listRevokedScheduleNotes,
@@ -307,7 +306,6 @@ class Impact {
 
   /** Names the access that the setting "grants-only" ends. */
   *#scanOwnerLosses(): Search<string> {
-    const everyone = yield* listSubjects(this.#before, EVERYONE);
     if (this.#raftGroup.replica.cursors.size > 0) {
       yield "a reader of a topic also needs a grant to see its cursors, its queues and their jobs, and to retry dead jobs";
     }
@@ -316,10 +314,7 @@ class Impact {
         yield;
         if (resource === undefined) continue;
         const { createdBy: owner = "" } = resource;
-        const others = kind === "queue" || owner === "" ? everyone : [];
-        for (const subject of new Set(owner ? [owner, ...others] : others)) {
-          yield this.#describeLoss(subject, resource, actions)[0];
-        }
+        if (owner) yield this.#describeLoss(owner, resource, actions)[0];
       }
     }
   }

@@ -200,11 +200,17 @@ function* scanHolders(
     yield;
     if (rules.view.findUser(subject)?.state === "deleted") continue;
     const question = { subject, resource, actions: listActions(kind) };
-    for (const holder of explainActions(raftGroup, rules, question)) {
+    const holders = explainActions(raftGroup, rules, question);
+    const mayUse = holders.some(({ isAllowed, actions }) =>
+      isAllowed && actions.includes(getUseAction(kind))
+    );
+    for (const holder of holders) {
       const actions = holder.actions.filter((action) =>
         holder.isAllowed !== common.has(action)
       );
-      if (actions.length === 0) continue;
+      const isImplied = mayUse && holder.isAllowed &&
+        subject !== ANY_SUBJECT && actions.every((it) => it === "describe");
+      if (actions.length === 0 || isImplied) continue;
       if (subject === ANY_SUBJECT) actions.forEach((it) => common.add(it));
       yield { ...holder, actions: omitImplied(kind, actions) };
     }

@@ -43,7 +43,8 @@ export function authorizeNewQueue(
 
 /**
  * Returns the resources whose rules apply to the creation of a queue. The queue is last.
- * It takes over the cursor of the same name, so the rules of that cursor apply too.
+ * It takes over the cursor of the same name, so the rules of that cursor apply too. In a
+ * further partition, it has the owner of the topic's queue.
  */
 export function resolveNewQueue(
   raftGroup: RaftGroup,
@@ -54,8 +55,40 @@ export function resolveNewQueue(
     isImplied: resource.kind === "cursor" && resource.createdBy === undefined,
   }));
   if (isShareGroup(findOwningGroup(raftGroup, cursor))) return taken;
-  const queue = { ...toResource(raftGroup, cursor), createdBy: undefined };
+  const createdBy = findTopicQueueOwner(raftGroup, cursor);
+  const queue = { ...toResource(raftGroup, cursor), createdBy };
   return [...taken, resolveQueue(raftGroup, { ...queue, kind: "queue" })[0]!];
+}
+
+/** Returns the owner of the queue of this name in the first partition, if it exists. */
+export function findTopicQueueOwner(
+  { replica }: RaftGroup,
+  { logId, name }: CursorRef,
+): string | undefined {
+  const firstId = replica.topics.findByLog(logId)?.topic.logIds[0] ?? logId;
+  const first = { logId: firstId, name };
+  return replica.queues.get(first) && replica.cursors.get(first)?.createdBy;
+}
+
+/**
+ * Throws `permission_denied` unless a caller may open an existing queue. A producer
+ * opens the queue to which it adds jobs, which changes nothing and needs no grant.
+ */
+export function authorizeOpenQueue(
+  raftGroup: RaftGroup,
+  caller: Caller,
+  { cursor, purpose }: {
+    readonly cursor: CursorRef;
+    readonly purpose: "find" | "use" | "manage";
+  },
+): void {
+  const isShared = isShareGroup(findOwningGroup(raftGroup, cursor));
+  if (purpose === "find" && !isShared) {
+    checkCursorNotDenied(raftGroup, caller, cursor, "consume");
+  } else {
+    const access = purpose === "manage" ? purpose : "use";
+    authorizeCursor(raftGroup, caller, { cursor, access });
+  }
 }
 
 /**

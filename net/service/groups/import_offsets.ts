@@ -7,6 +7,7 @@ import { COMMIT_METADATA_LENGTH_MAX } from "../../../core/limits.ts";
 import { describeKafkaPartition } from "../../../core/text/vocabulary.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
+import { authorizeResource } from "../access/ownership.ts";
 import * as commits from "../kafka/consumer_groups/commit_offsets.ts";
 import * as access from "../kafka/consumer_groups/group_access.ts";
 import * as store from "../kafka/consumer_groups/group_store.ts";
@@ -35,7 +36,7 @@ export async function importOffsets(
   }
   await access.groupBarrier(raftGroup, call);
   for (const { name, offsets } of groups) {
-    store.authorizeGroup(raftGroup, call.peer, name);
+    authorizeImport(raftGroup, call, name);
     // A group without an owner escapes the quotas of subjects, so "consume" is not enough.
     for (const topic of new Set(offsets.map(({ topic }) => topic))) {
       raftGroup.guard.authorize(call.peer, topic, "admin");
@@ -45,6 +46,20 @@ export async function importOffsets(
     importGroup(raftGroup, call, { ...group, dryRun })
   );
   return { results: await Promise.all(results) };
+}
+
+/** Throws unless the caller may use a group. One that an import has created counts as new. */
+function authorizeImport(
+  raftGroup: RaftGroup,
+  { peer }: Call,
+  name: string,
+): void {
+  if (store.findOwner(raftGroup, name) !== "") {
+    return store.authorizeGroup(raftGroup, peer, name);
+  }
+  raftGroup.guard.authorizeSubject?.(peer);
+  const resource = { kind: "group", name, createdBy: undefined } as const;
+  authorizeResource(raftGroup.guard, peer, { resource, access: "use" });
 }
 
 async function importGroup(

@@ -219,7 +219,12 @@ async function putQueue(
     });
   }
   const isImport = request.keepsStored || outcomes.length + stored.length > 0;
-  const queue = await openQueue(raftGroup, log, { options, call, isImport });
+  const queue = await openQueue(raftGroup, log, {
+    options,
+    call,
+    purpose: "find",
+    isImport,
+  });
   if (isCold(queue)) return queue;
   if (outcomes.length + stored.length === 0) return {};
   if (stored.length > 0) {

@@ -40,7 +40,7 @@ const NO_AUTHORIZER =
 const NO_PASSWORD =
   "The user needs a password on the target, because Kafka does not reveal it";
 const OPEN_GROUPS =
-  "Unlike on Kafka, groups and transactional IDs need no grant until you run `proglog access grants-only on`";
+  "Unlike on Kafka, new groups and transactional IDs need no grant until you run `proglog access grants-only on`";
 
 /** Copies the ACLs or quotas that the target lacks, and returns them as lines of a rules file. */
 export async function copyAccess(

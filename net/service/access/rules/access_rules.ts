@@ -41,7 +41,7 @@ export type Decision =
     | { readonly source: "user" | "none" }
     | {
       readonly source: "ownership";
-      readonly basis: "creator" | "reader" | "unowned";
+      readonly basis: "new" | "creator" | "visible";
     }
     | { readonly source: "grant"; readonly grant: Grant }
     | {

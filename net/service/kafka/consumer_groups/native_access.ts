@@ -5,6 +5,7 @@ import type {
   StoredGroup,
 } from "../../../../core/cluster/groups/consumer_group_types.ts";
 import { isShareGroup } from "../../../../core/cluster/groups/generation_changes.ts";
+import { resolvesLetters } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { quoteName } from "../../../../core/names.ts";
 import {
@@ -118,10 +119,12 @@ export function toResource(
   { replica }: RaftGroup,
   cursor: CursorRef,
 ): Resource {
+  const log = replica.logs.get(cursor.logId)?.name;
   return {
     kind: "cursor",
     name: cursor.name,
-    log: replica.logs.get(cursor.logId)?.name,
+    log,
+    resolvesDeadJobs: resolvesLetters(log ?? "", cursor),
     topic: replica.topics.findByLog(cursor.logId)?.topic.name,
     createdBy: replica.cursors.get(cursor)?.createdBy,
   };

@@ -457,6 +457,11 @@ async function requeueBatch(
     }
   }
   const requeued = batch?.count ? { [batch.logName]: batch.count } : {};
+  // Skipping a record also resolves it, so a reader may not.
+  if (batch === undefined && skipped > 0) {
+    const { name } = parentLog ?? deadLetterLog;
+    raftGroup.guard.authorize(call.peer, name, "produce");
+  }
   // A full table must fail the request before any job is appended.
   if (from > 0) await ensureCursor(raftGroup, deadLetterLog, call);
   await batch?.retry();

@@ -26,8 +26,9 @@ import {
 import type { Plain } from "../../../rpc/types.ts";
 import type { QueueOptions as QueueOptionsMessage } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
 import {
-  authorizeCursor,
   authorizeNewQueue,
+  authorizeOpenQueue,
+  findTopicQueueOwner,
 } from "../../cursors/cursor_access.ts";
 import { checkNotGroupCursor } from "../../kafka/consumer_groups/native_access.ts";
 import { requireRestoredOrRestorer } from "../../logs/restore_gate.ts";
@@ -89,9 +90,11 @@ export function requireOptions(
 export async function openQueue(
   raftGroup: RaftGroup,
   openedLog: OpenedLog,
-  { options, call, isImport = false }: {
+  { options, call, purpose = "use", isImport = false }: {
     readonly options: QueueOptions;
     readonly call: Call;
+    /** Whether the caller will "use" the queue to take jobs, or only needs to "find" it. */
+    readonly purpose?: "find" | "use";
     /** Whether the caller imports progress, so that the queue's dead jobs stay dead. */
     readonly isImport?: boolean;
   },
@@ -134,7 +137,7 @@ export async function openQueue(
     const differences = changes.map((name) =>
       `${SETTING_NAMES[name]} is ${existing[name]}, not ${settings[name]}`
     );
-    authorizeOpening(raftGroup, call, { cursor: ref, differences });
+    authorizeOpening(raftGroup, call, { cursor: ref, purpose, differences });
     if (changes.length === 0) return await activate(existing);
   }
   const offset = existing === undefined
@@ -147,7 +150,8 @@ export async function openQueue(
       bytes: encodeQueueCommand({
         ...{ kind: "open", ...ref, ...settings },
         offset,
-        createdBy: call.peer.subject ?? "",
+        createdBy: findTopicQueueOwner(raftGroup, ref) ?? call.peer.subject ??
+          "",
       }),
     });
   // A cursor that becomes a queue keeps its offset.
@@ -167,20 +171,24 @@ export async function openQueue(
   );
 }
 
-/** Throws `permission_denied` unless a caller may use a queue, and change what differs. */
+/** Throws `permission_denied` unless a caller may open a queue, and change what differs. */
 function authorizeOpening(
   raftGroup: RaftGroup,
   { peer }: Call,
-  { cursor, differences }: {
+  { cursor, purpose, differences }: {
     readonly cursor: CursorRef;
+    readonly purpose: "find" | "use";
     readonly differences: readonly string[];
   },
 ): void {
-  const access = differences.length === 0 ? "use" : "manage";
+  const isChange = differences.length > 0;
   try {
-    authorizeCursor(raftGroup, peer, { cursor, access });
+    authorizeOpenQueue(raftGroup, peer, {
+      cursor,
+      purpose: isChange ? "manage" : purpose,
+    });
   } catch (cause) {
-    if (access === "use" || !isProglogError(cause, "permission_denied")) {
+    if (!isChange || !isProglogError(cause, "permission_denied")) {
       throw cause;
     }
     throw new ProglogError(

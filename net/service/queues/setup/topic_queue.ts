@@ -27,8 +27,8 @@ import type { PutQueueRequest } from "../../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Plain } from "../../../rpc/types.ts";
 import { parseLogName } from "../../access/guard.ts";
 import {
-  authorizeCursor,
   authorizeNewQueue,
+  authorizeOpenQueue,
 } from "../../cursors/cursor_access.ts";
 import { checkCursorName, openLog } from "../../cursors/open_cursor.ts";
 import { findLiveTopic, requireTopic } from "../../logs/live_topics.ts";
@@ -72,6 +72,7 @@ export async function putTopicQueue(
     return await openQueue(raftGroup, log, {
       options: { ...options, attemptsMax, retryMs, byKey },
       call,
+      purpose: "find",
     });
   };
   const opened = await Promise.all(topic.logIds.map((_, index) => open(index)));
@@ -189,10 +190,10 @@ function planLimits(
     settings.set(key, value === 0 ? "" : String(value));
   }
   if (requestsIgnoredDelays(request)) settings.set("ignoresDelays", "1");
-  const access = settings.size === 0 ? "use" : "manage";
+  const purpose = settings.size === 0 ? "find" : "manage";
   for (const cursor of topic.logIds.map((logId) => ({ logId, name }))) {
     if (!replica.queues.get(cursor)) authorizeNewQueue(raftGroup, peer, cursor);
-    else authorizeCursor(raftGroup, peer, { cursor, access });
+    else authorizeOpenQueue(raftGroup, peer, { cursor, purpose });
   }
   return { ...row, settings, previous };
 }

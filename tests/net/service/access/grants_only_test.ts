@@ -139,10 +139,8 @@ Deno.test("the dry run of grants-only names who would lose what", async () => {
   assert.deepEqual(notes.toSorted(), [
     "a reader of a topic also needs a grant to see its cursors, its queues and their jobs, and to retry dead jobs",
     "alice loses consume,admin:queue:orders:own",
-    "alice loses consume:queue:orders:foreign",
     "alice loses delete:group:own",
     "alice loses produce:transaction:own-id",
-    "carol loses consume:queue:orders:foreign",
   ]);
   assert.equal(cluster.leader.replica.access.isGrantsOnly, false);
   await cluster.stop();

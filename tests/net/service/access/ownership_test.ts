@@ -1,6 +1,10 @@
 /** Tests roles and reserved names. access/operations_test.ts covers grants on every route. */
 import assert from "node:assert/strict";
 import { MODEL_TEMPLATE } from "../../../../certs/acl_templates.ts";
+import {
+  REQUEUE_CURSOR,
+  RESOLVED_QUEUE,
+} from "../../../../core/cluster/queues/dead_letter_log.ts";
 import { Authorizer } from "../../../../net/auth/authorizer.ts";
 import {
   DESCRIBE_GROUPS,
@@ -164,7 +168,8 @@ Deno.test("authorizeResource() keeps readers from creating or serving reserved q
   await run(cluster, createCursor("cursor")[0], "alice");
   await assertDenied(
     cluster,
-    ...["new", "cursor", "foreign"].flatMap(openQueue),
+    ...["new", "cursor"].flatMap(openQueue),
+    ...openQueue("foreign").slice(1),
     rpc(Queues.method.settleJobs, { log, queue: "foreign", worker: "w" }),
   );
   await setRules(cluster, reservation, "p, shop, queue:*, consume");
@@ -172,6 +177,69 @@ Deno.test("authorizeResource() keeps readers from creating or serving reserved q
   for (const request of openQueue("foreign")) {
     await run(cluster, request, "alice");
   }
+  await cluster.stop();
+});
+
+Deno.test("authorizeResource() keeps a reader from resolving dead jobs with a cursor or queue", async () => {
+  const cluster = await startCluster(withQueues);
+  const dead = "orders.dead";
+  const putCursor = (name: string) =>
+    rpc(Consumers.method.putCursor, { log: dead, name, start: "START_LATEST" });
+  await setRules(cluster);
+  await assertDenied(
+    cluster,
+    ...[REQUEUE_CURSOR, RESOLVED_QUEUE].flatMap((queue) => [
+      putCursor(queue),
+      rpc(Queues.method.takeJobs, {
+        options: { log: dead, queue },
+        worker: "w",
+      }),
+    ]),
+  );
+  await run(cluster, putCursor("audit"), "alice");
+  await setRules(cluster, `p, shop, ${dead}, produce`);
+  await run(cluster, putCursor(REQUEUE_CURSOR), "alice");
+  await cluster.stop();
+});
+
+Deno.test("authorizeResource() gives a further partition of a queue to the queue's owner", async () => {
+  const cluster = await startCluster(withTopic);
+  const open = (log: string) =>
+    rpc(Queues.method.putQueue, { options: { log, queue: "q" } });
+  await setRules(cluster);
+  await run(cluster, open("orders-topic"));
+  await assertDenied(cluster, open("orders-topic/1"));
+  await setRules(cluster, "p, shop, queue:orders-topic:q, consume");
+  await run(cluster, open("orders-topic/1"), "alice");
+  const { cursors, logs } = cluster.leader.group.replica;
+  const logId = logs.findId("orders-topic/1");
+  assert.equal(cursors.get({ logId, name: "q" }).createdBy, "bob");
+  await cluster.stop();
+});
+
+Deno.test("authorizeResource() requires a grant for an imported group, which has no owner", async () => {
+  const cluster = await startCluster();
+  const importAt = (offset: number) =>
+    rpc(Groups.method.importOffsets, {
+      groups: [{ name: "copied", offsets: [{ topic: log, offset }] }],
+    });
+  await setRules(cluster, "p, shop, orders, admin");
+  for (const offset of [0, 1]) await run(cluster, importAt(offset), "alice");
+  await setRules(cluster);
+  await assertDenied(
+    cluster,
+    commitOffset("copied"),
+    kafka(JOIN_GROUP, toJoin("copied")),
+    commitCursor(log, toCursorName("copied")),
+    rpc(Groups.method.reset, {
+      name: "copied",
+      topics: [log],
+      start: "START_EARLIEST",
+    }),
+  );
+  await run(cluster, kafka(DESCRIBE_GROUPS, { groupIds: ["copied"] }), "alice");
+  await setRules(cluster, "p, shop, group:copied, consume");
+  await run(cluster, commitOffset("copied"), "alice");
   await cluster.stop();
 });
 

@@ -204,7 +204,7 @@ function transactOperations(): Operation[] {
       adminOrGranted("cursor:orders:foreign", "consume", "admin"),
       { setup: withCursors },
     ),
-    transact("with a job that is not held", { jobs }, CONSUME, {
+    transact("with a job that is not held", { jobs }, usesForeignQueue(), {
       setup: withQueues,
       status: "FAILED_PRECONDITION",
     }),
@@ -287,6 +287,11 @@ const FOREIGN = { variant: "of another subject's" };
 /** Requires "consume" on the log, and "admin" on it or one of some actions on a resource. */
 function adminOrGranted(resource: string, ...actions: Action[]): Requirement {
   return allOf(CONSUME, anyOf(ADMIN, isGranted(resource, ...actions)));
+}
+
+/** Requires the access to take the jobs of another subject's queue. */
+function usesForeignQueue(): Requirement {
+  return adminOrGranted("queue:orders:foreign", "consume", "admin");
 }
 
 /** Returns the requests that advance a cursor. */
@@ -386,11 +391,20 @@ function queueOperations(): Operation[] {
   ];
   const DEAD = { variant: "of dead jobs" };
   return [
-    row(rpc(method.work, { open: worker }), CONSUME, "leader"),
-    row(rpc(method.takeJobs, worker), CONSUME, "leader"),
+    row(rpc(method.work, { open: worker }), usesForeignQueue(), "leader"),
+    row(rpc(method.takeJobs, worker), usesForeignQueue(), "leader"),
+    row(
+      rpc(method.takeJobs, { ...worker, options: own }),
+      CONSUME,
+      "leader",
+      OWN,
+    ),
+    row(rpc(method.putQueue, { options: foreign }), CONSUME, "leader", {
+      variant: "that opens another subject's queue",
+    }),
     row(
       rpc(method.settleJobs, { ...foreign, worker: "w", results }),
-      CONSUME,
+      usesForeignQueue(),
       "leader",
       { variant: "by a worker" },
     ),

@@ -216,9 +216,8 @@ Deno.test("explain() lists everyone who has access to a resource", () =>
     ]);
     assert.deepEqual(await list("queue:orders:own"), [
       "alice consume,admin: alice created it",
-      "bob consume: every reader of the topic may work on its queues",
-      `bob admin: ${root}`,
-      "carol consume: every reader of the topic may work on its queues",
+      `bob consume,admin: ${root}`,
+      "carol describe: seeing it needs no grant",
     ]);
     await assert.rejects(list("orders", "alice"), {
       code: "permission_denied",

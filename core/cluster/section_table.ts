@@ -5,6 +5,7 @@
 import { EMPTY_BYTES } from "../bytes/bytes.ts";
 import type { LogId } from "../ids.ts";
 import { AccessState } from "./access/access_state.ts";
+import { Logouts } from "./access/logouts.ts";
 import { FEATURES } from "./features/feature_levels.ts";
 import type { SectionDefinition } from "./life_cycle.ts";
 import { findDeletedOrRenamedLog } from "./logs/log_commands.ts";
@@ -52,6 +53,23 @@ export const SECTIONS: readonly SectionDefinition[] = [
       preserve(base, { applied: { access } }) {
         if (access.revision >= base.access.revision) base.access.adopt(access);
       },
+    },
+  },
+  {
+    tag: tags.LOGOUTS,
+    state: ({ access }) => access.logouts,
+    deletion: { unaffected: "it refers to no log" },
+    backup({ access }, { isPartial }) {
+      if (isPartial) access.logouts.adopt(new Logouts());
+    },
+    restore: { isReplaced: ({ access }) => access.logouts.isEmpty },
+    damage: {
+      execute: ({ access }, { bytes }, entry) =>
+        access.logouts.execute(bytes, entry),
+    },
+    loss: {
+      preserve: (base, { applied }) =>
+        base.access.logouts.adopt(applied.access.logouts),
     },
   },
   {

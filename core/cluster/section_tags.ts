@@ -22,3 +22,4 @@ export const ACCESS = 22;
 export const STREAM_BASES = 23;
 export const NAMED_SETTINGS = 24;
 export const JOB_STORES = 25;
+export const LOGOUTS = 26;

@@ -19,6 +19,7 @@ import type {
 import { Draft } from "./changes.ts";
 import { COMMAND, joinKey, readHeader, writeHeader } from "./codec.ts";
 import { EntryStore } from "./entry_store.ts";
+import { Logouts } from "./logouts.ts";
 import {
   type AccessChange,
   type AccessCommand,
@@ -68,6 +69,8 @@ export interface AccessStateOptions {
 
 /** The access of a cluster. `AccessView` documents the methods that read it. */
 export class AccessState implements TableSection, AccessView {
+  /** The ended sessions, which are a section of their own. */
+  readonly logouts: Logouts;
   readonly #options: AccessStateOptions;
   #store = new EntryStore();
   #cache = new StoreCache();
@@ -80,6 +83,7 @@ export class AccessState implements TableSection, AccessView {
 
   constructor(options: AccessStateOptions = {}) {
     this.#options = options;
+    this.logouts = new Logouts(options.getTrustedMs);
   }
 
   /** Makes this a temporary state that reuses the entries that `owner` has decoded. */
@@ -93,7 +97,7 @@ export class AccessState implements TableSection, AccessView {
   }
 
   get generation(): number {
-    return this.#generation;
+    return this.#generation + this.logouts.generation;
   }
 
   get usedBytes(): number {
@@ -165,7 +169,7 @@ export class AccessState implements TableSection, AccessView {
     const view = new AccessState(this.#options);
     view.#store = this.#store;
     view.#revision = this.#revision;
-    view.#generation = this.#generation;
+    view.#generation = this.generation;
     return {
       view,
       effects: view.change(mapChanges(changes, normalizeChange), nowMs),

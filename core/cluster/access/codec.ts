@@ -78,7 +78,8 @@ const name: Layout<string> = {
   },
 };
 
-const sha256: Layout<string> = {
+/** A SHA-256 hash, whose value is in hex. */
+export const sha256: Layout<string> = {
   read: (reader) => reader.raw(SHA_256_BYTES).toHex(),
   write: (writer, value) => writer.raw(Uint8Array.fromHex(value)),
 };

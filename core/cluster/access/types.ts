@@ -185,11 +185,21 @@ export interface AccessPreview {
   readonly effects: readonly AccessEffect[];
 }
 
+/** Identifies a session, and all its renewals. */
+export interface SessionRef {
+  /** A hash that identifies the password or token of the login. */
+  readonly credentialHash: string;
+  /** A hash that identifies the login. */
+  readonly logoutHash: string;
+  /** The time beyond which no renewal lasts. */
+  readonly endMs: number;
+}
+
 /** Read access to the state. No lookup takes time proportional to the whole state. */
 export interface AccessView {
   /** The number of commands that have changed the state. It is 0 while unused. */
   readonly revision: number;
-  /** A local counter that increases with every change, snapshot and restore. */
+  /** A local counter that increases with every change, logout, snapshot and restore. */
   readonly generation: number;
   /** The size that counts toward `ACCESS_BYTES_MAX`. */
   readonly usedBytes: number;
@@ -197,6 +207,8 @@ export interface AccessView {
   readonly isGrantsOnly: boolean;
   /** The grants by resource. It is valid until the next change. */
   readonly grantIndex: GrantLookup;
+  /** The ended sessions. A preview has none. */
+  readonly logouts: { hasEnded(session: SessionRef): boolean };
   findUser(subject: string): User | undefined;
   findToken(hash: string): Token | undefined;
   /** Reports whether a certificate with this public key is revoked, for any subject. */

@@ -18,6 +18,7 @@ import {
   IDEMPOTENCY_KEYS,
   IDLE_TRANSACTIONAL_IDS,
   JOB_STORES,
+  LOGOUTS,
   NAMED_SETTINGS,
   QUEUE_PAUSES,
   QUEUES,
@@ -198,6 +199,12 @@ export const FEATURES = {
     level: 15,
     version: "0.9.0",
     name: "the recovery fence of a cluster without transactions",
+  },
+  logouts: {
+    level: 16,
+    version: "0.10.0",
+    name: "the table of logouts",
+    section: LOGOUTS,
   },
 } as const satisfies Readonly<Record<string, Feature>>;
 

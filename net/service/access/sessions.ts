@@ -24,10 +24,12 @@
 import { Buffer } from "node:buffer";
 import { createHash, hkdfSync, timingSafeEqual } from "node:crypto";
 import { EXPIRED_TOKEN_KEPT_MS } from "../../../core/cluster/access/changes.ts";
+import { SESSION_LIFETIME_MS } from "../../../core/cluster/access/logouts.ts";
 import type {
   AccessEntry,
   AccessView,
   Password,
+  SessionRef,
   Token,
 } from "../../../core/cluster/access/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -43,8 +45,6 @@ import {
 
 /** How long a session lasts without a renewal. */
 const SESSION_IDLE_MS = HOUR_MS;
-/** How long after the login a session can last. */
-const SESSION_LIFETIME_MS = 12 * HOUR_MS;
 
 /** Maximum size of a secret. HKDF cannot derive a mask of any length. */
 const SECRET_BYTES_MAX = 4_096;
@@ -72,10 +72,8 @@ interface Claims {
 }
 
 /** A session whose secret matches a stored credential. */
-export interface Session extends Claims, Login {
+export interface Session extends Claims, Login, SessionRef {
   readonly credential: Credential;
-  /** The hash of the entry that exists after a logout. */
-  readonly logoutHash: string;
 }
 
 /** Reports whether a bearer token has the form of a session. */
@@ -141,10 +139,11 @@ export function openSession(
 
 /** Throws `unauthenticated` if a session has expired, or has ended with a logout. */
 export function checkSession(
-  { logoutHash, untilMs }: Session,
+  session: Session,
   { access, nowMs }: { readonly access: AccessView; readonly nowMs: number },
 ): void {
-  if (access.findToken(logoutHash) !== undefined) {
+  const { untilMs } = session;
+  if (isLoggedOut(access, session)) {
     throw new ProglogError(
       "unauthenticated",
       "The session has ended with a logout",
@@ -158,9 +157,16 @@ export function checkSession(
   );
 }
 
+/** Reports whether a logout has ended a session. */
+export function isLoggedOut(access: AccessView, session: Session): boolean {
+  return access.logouts.hasEnded(session) ||
+    access.findToken(session.logoutHash) !== undefined;
+}
+
 /**
- * Returns the entry that records a logout. It is a token that expired so long ago that
- * the cluster removes it a day after the session's lifetime has ended.
+ * Returns the entry that records a logout while the cluster cannot use its table of
+ * logouts. It is a token that expired so long ago that the cluster removes it a day
+ * after the session's lifetime has ended.
  */
 export function toLogoutEntry(session: Session, nowMs: number): Token {
   const endMs = Math.min(session.endMs, nowMs + SESSION_LIFETIME_MS);
@@ -187,7 +193,10 @@ function toSession(login: Login, claims: Claims): Session {
   // No UTF-8 text contains 0xff, so no token can have this hash.
   const logoutHash = createHash("sha256").update(Uint8Array.of(0xff))
     .update(JSON.stringify([credential.id, claims.id])).digest("hex");
-  return { ...claims, ...login, credential, logoutHash };
+  // The hash of a token masks its sessions, so the table of logouts must not contain it.
+  const credentialHash = createHash("sha256").update(credential.id)
+    .digest("hex");
+  return { ...claims, ...login, credential, credentialHash, logoutHash };
 }
 
 function parseClaims(bytes: Buffer): Claims | undefined {

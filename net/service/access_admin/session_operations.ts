@@ -1,7 +1,9 @@
 /** The operations that start, renew and end a session. See access/sessions.ts. */
 import { encodeAccessCommand } from "../../../core/cluster/access/access_state.ts";
 import { EXPIRED_TOKEN_KEPT_MS } from "../../../core/cluster/access/changes.ts";
+import { encodeLogoutCommand } from "../../../core/cluster/access/logouts.ts";
 import type { AccessView, Token } from "../../../core/cluster/access/types.ts";
+import { LEVEL_ERROR_KINDS } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { normalizeName, quoteName } from "../../../core/names.ts";
 import { createRequestId } from "../../access_fields.ts";
@@ -22,6 +24,7 @@ import { ANY_LOG, checkCredential } from "../access/guard.ts";
 import type { PasswordVerifier } from "../access/password_verifier.ts";
 import {
   formatSession,
+  isLoggedOut,
   isLogout,
   isSessionToken,
   type Login,
@@ -40,8 +43,8 @@ import {
 import { executeChange } from "../requests/level_raise.ts";
 import type { Call } from "../types.ts";
 
-/** Maximum number of logouts that the cluster stores for one user. */
-export const LOGOUTS_MAX = 200;
+/** Maximum number of logouts of one user that are stored among the rules. */
+const LOGOUT_ENTRIES_MAX = 200;
 
 /** The operations on sessions. See access.proto. */
 export interface SessionOperations {
@@ -178,7 +181,7 @@ async function logOut(
   { node, call, authenticator }: Context,
   token: string,
 ): Promise<Fields<LogOutResponse>> {
-  const { replica, clock } = node.raftGroup;
+  const { replica } = node.raftGroup;
   const session = authenticator.openSession(token);
   if (session.subject !== call.peer.subject) {
     throw new ProglogError(
@@ -186,7 +189,26 @@ async function logOut(
       "Cannot log out: the session belongs to another user",
     );
   }
-  while (replica.access.findToken(session.logoutHash) === undefined) {
+  try {
+    if (!isLoggedOut(replica.access, session)) {
+      await executeChange({ replica, call }, encodeLogoutCommand(session));
+    }
+  } catch (error) {
+    const lacksLevel = isProglogError(error) &&
+      LEVEL_ERROR_KINDS.includes(error.details["kind"]);
+    if (!lacksLevel) throw error;
+    await storeLogoutEntry({ node, call }, session);
+  }
+  return { unconfirmed: await findUnconfirmedMembers(node) };
+}
+
+/** Ends a session with an entry among the rules, while the feature level cannot rise. */
+async function storeLogoutEntry(
+  { node, call }: Pick<Context, "node" | "call">,
+  session: Session,
+): Promise<void> {
+  const { replica, clock } = node.raftGroup;
+  while (!isLoggedOut(replica.access, session)) {
     const nowMs = Math.floor(clock.wallMs());
     const entry = toLogoutEntry(session, nowMs);
     checkLogoutCount(replica.access, { entry, nowMs });
@@ -202,7 +224,6 @@ async function logOut(
       if (!isOutdated) throw error;
     }
   }
-  return { unconfirmed: await findUnconfirmedMembers(node) };
 }
 
 /** Throws if another logout would let one user fill the table of access. */
@@ -213,10 +234,10 @@ function checkLogoutCount(
   const kept = [...access.listOf("token", entry.subject)].filter((token) =>
     isLogout(token) && token.untilMs + EXPIRED_TOKEN_KEPT_MS >= nowMs
   );
-  if (kept.length < LOGOUTS_MAX) return;
+  if (kept.length < LOGOUT_ENTRIES_MAX) return;
   throw new ProglogError(
     "too_large",
-    `Cannot log out: the cluster stores at most ${LOGOUTS_MAX} recent logouts of a user. To end all sessions, replace the password or token`,
+    `Cannot log out: until its feature level can rise, the cluster stores at most ${LOGOUT_ENTRIES_MAX} recent logouts of a user. To end all sessions, replace the password or token`,
     { outcome: "not_done" },
   );
 }

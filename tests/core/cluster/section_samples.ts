@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { encodeAccessCommand } from "../../../core/cluster/access/access_state.ts";
+import { encodeLogoutCommand } from "../../../core/cluster/access/logouts.ts";
 import {
   encodeAtomicCommand,
 } from "../../../core/cluster/atomic_writes/commands.ts";
@@ -34,7 +35,7 @@ import { encodeTransactionCommand } from "../../../core/cluster/transactions/com
 import { PUBLISHER_ID } from "../../../core/cluster/producers/producer_ids.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
-import { grant, put, user } from "./access/entries.ts";
+import { grant, put, toSession, user } from "./access/entries.ts";
 
 /** The log that every event keeps. */
 export const KEPT = 2 as LogId;
@@ -353,6 +354,15 @@ export const SAMPLES: Record<number, Sample> = {
       history.execute(encodeAccessCommand({ revision, changes }));
     },
     has: ({ access }, id) => [...access.listOf("user", `u${id}`)].length > 0,
+  },
+  [tags.LOGOUTS]: {
+    ...OF_LOG,
+    survivesDeletion: true,
+    backedUp: "none",
+    isAddedAfterDamage: true,
+    isCorrected: true,
+    add: (history, id) => history.execute(encodeLogoutCommand(toSession(id))),
+    has: ({ access }, id) => access.logouts.hasEnded(toSession(id)),
   },
   [tags.STREAM_BASES]: {
     ...OF_LOG,

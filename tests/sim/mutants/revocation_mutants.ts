@@ -32,7 +32,7 @@ export const REVOCATION_MUTANTS: readonly Mutant[] = [
   }),
   mutant("session_survives_logout", SESSIONS_TEST, {
     file: "net/service/access/sessions.ts",
-    find: "access.findToken(logoutHash) !== undefined",
+    find: "access.logouts.hasEnded(session)",
     replace: "false",
   }),
   mutant("session_needs_no_secret", SESSIONS_TEST, {

@@ -83,3 +83,13 @@ export function put(...entries: AccessEntry[]): AccessChange[] {
 export function remove(...entries: AccessEntry[]): AccessChange[] {
   return entries.map((entry) => ({ operation: "remove", entry }));
 }
+
+/** Returns the session with a number, of the credential with a number. */
+export function toSession(login: number, credential = 0) {
+  const toHash = (n: number) => n.toString(16).padStart(64, "0");
+  return {
+    credentialHash: toHash(credential),
+    logoutHash: toHash(login),
+    endMs: 1_000 + login,
+  };
+}

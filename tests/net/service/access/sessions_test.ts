@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { Draft } from "../../../../core/cluster/access/changes.ts";
 import { EntryStore } from "../../../../core/cluster/access/entry_store.ts";
+import { CREDENTIAL_LOGOUTS_MAX } from "../../../../core/cluster/access/logouts.ts";
 import { derivePassword, findClientKey } from "../../../../net/passwords.ts";
 import {
   formatSession,
   startSession,
   toLogoutEntry,
 } from "../../../../net/service/access/sessions.ts";
-import { LOGOUTS_MAX } from "../../../../net/service/access_admin/session_operations.ts";
 import { fc } from "../../../support/property.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import { callAs, put, remove, token, user, withChanges } from "./changes.ts";
@@ -152,7 +152,9 @@ Deno.test("logOut() ends one session of the caller, and listings omit it", () =>
     const [session, other] = [await logIn(ANN_TOKEN), await logIn(ANN_TOKEN)];
     await assert.rejects(logOut(session, "cy"), { code: "permission_denied" });
     const caller = admit(session, cluster.leader);
+    const { revision } = cluster.leader.replica.access;
     await logOut(session);
+    assert.equal(cluster.leader.replica.access.revision, revision);
     assert.throws(caller.verify, /logout/);
     await logOut(session, other);
     assert.equal(admit(other).subject, "ann");
@@ -175,13 +177,35 @@ Deno.test("logOut() fails on a deposed leader", () =>
     assert.match(error.code, /unavailable|not_leader/);
   }));
 
-Deno.test("logOut() stores a bounded number of entries for a user", () =>
-  withSessions(async ({ logIn, logOut, skip }) => {
-    for (let n = 0; n < LOGOUTS_MAX; n++) await logOut(await logIn(ANN_TOKEN));
-    await assert.rejects(logOut(await logIn(ANN_TOKEN)), { code: "too_large" });
-    await logOut(await logIn("cy"));
-    skip(37 * HOUR_MS);
-    await logOut(await logIn(ANN_TOKEN));
+Deno.test("logOut() ends the oldest sessions of a credential instead of failing at the limit", () =>
+  withSessions(async ({ admit, logIn, logOut, skip }) => {
+    const [oldest, foreign] = [await logIn(ANN_TOKEN), await logIn("cy")];
+    const ended = [];
+    for (let n = 0; n <= CREDENTIAL_LOGOUTS_MAX; n++) {
+      skip(1);
+      ended.push(await logIn(ANN_TOKEN));
+    }
+    const newest = await logIn(ANN_TOKEN);
+    for (const session of ended) await logOut(session);
+    for (const session of [oldest, ...ended]) {
+      assert.throws(() => admit(session), REJECTED);
+    }
+    assert.equal(admit(newest).subject, "ann");
+    assert.equal(admit(foreign).subject, "cy");
+  }));
+
+Deno.test("logOut() ends a session while the feature level is pinned, and listings omit its entry", () =>
+  withSessions(async ({ cluster, admit, logIn, logOut }) => {
+    const { replica, service } = cluster.leader;
+    await cluster.settled(replica.featureGate.pin(15));
+    const session = await logIn(ANN_TOKEN);
+    await logOut(session);
+    assert.throws(() => admit(session), REJECTED);
+    assert.ok(replica.access.logouts.isEmpty);
+    const { entries } = await cluster.settled(
+      service.access.list(callAs("bob"), { kinds: ["token"] }),
+    );
+    assert.equal(entries.length, 2);
   }));
 
 Deno.test("toLogoutEntry() returns an entry that is removed a day after its session", () => {

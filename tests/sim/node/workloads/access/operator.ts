@@ -56,6 +56,8 @@ export class AccessOperator implements Workload {
   readonly #access: AccessModel;
   /** The changes, or the session of a logout, whose outcome is not known yet. */
   #pending: AccessChange[] | Login | undefined;
+  /** The revision of the cluster's rules. The model also counts each logout as one. */
+  #storedRevision = 0;
 
   constructor({ machine }: WorkloadContext, access: AccessModel) {
     this.#machine = machine;
@@ -91,6 +93,7 @@ export class AccessOperator implements Workload {
       if (TRANSIENT_CODES.includes(error.code)) return false;
       if (error.code !== "conflict" || !isRepeated) throw error;
     }
+    if (Array.isArray(this.#pending)) this.#storedRevision += 1;
     this.#pending = undefined;
     this.#access.acknowledge(confirmedIds);
     this.#machine.addTrace(
@@ -101,7 +104,7 @@ export class AccessOperator implements Workload {
   }
 
   async #change(changes: AccessChange[]) {
-    const expectRevision = this.#access.revision;
+    const expectRevision = this.#storedRevision;
     const result = await this.#machine.client.access.change(changes, {
       expectRevision,
     });
@@ -137,6 +140,14 @@ export class AccessOperator implements Workload {
       login: { subject, token: origin },
       request: { session },
     });
+    // While the feature level cannot rise, a logout is stored among the rules.
+    const { revision } = await this.#machine.client.access.listPage({
+      limit: 1,
+    });
+    if (revision > this.#storedRevision + 1) {
+      fail(`Access: a logout has raised the revision to ${revision}`);
+    }
+    this.#storedRevision = revision;
     this.#machine.world.countEvent("access_logged_out");
     return result;
   }

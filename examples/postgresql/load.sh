@@ -14,7 +14,7 @@ set -e
 log=$(proglog topics describe orders -p 0 --json)
 position=$(psql -qXAt -v ON_ERROR_STOP=1 -v log="$log" -f position.sql)
 case $log in
-  *'"postgresql"'*) proglog groups reset postgresql --kind cursor --topic orders -p 0 --to "$position" ;;
+  *'"postgresql"'*) proglog groups reset postgresql --kind cursor --topic orders -p 0 --to "$position" --yes ;;
 esac
 exec proglog consume --topic orders -p 0 --cursor postgresql --json --exec-batch 1000 \
   --exec 'psql -qX -v ON_ERROR_STOP=1 -f load.sql > /dev/null'

@@ -51,7 +51,7 @@ testWithRelease(
       await original.run("produce", "shared");
       await runStorage(original, "pack");
       // The new restore point refers to the pack, whereas the first one needs none.
-      await runStorage(original, "reset-backup");
+      await runStorage(original, "reset-backup", "--yes");
       await untilBackedUp(original);
       const restore = await workspace.run([
         "restore",
@@ -71,6 +71,7 @@ testWithRelease(
       const { stderr } = await workspace.run([
         "storage",
         "claim",
+        "--yes",
         ...copy.addresses,
       ]);
       assert.match(stderr, /its owner is running/);

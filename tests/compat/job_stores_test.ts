@@ -85,7 +85,9 @@ testWithRelease(
 
       // A reset that skips a job raises the level, so that the queue records its start.
       await client.unpinFeatureLevel();
-      await run("groups reset workers --kind queue -t skipped --to latest");
+      await run(
+        "groups reset workers --kind queue -t skipped --to latest --yes",
+      );
       assert.equal(await getLevel(), FEATURES.jobStores.level);
       assert.notEqual((await client.queue("skipped").get("a")).state, "done");
 

@@ -34,7 +34,7 @@ testWithRelease(
         1,
       );
       const finish = await ledger.open();
-      await cluster.run("storage", "accept-loss");
+      await cluster.run("storage", "accept-loss", "--yes");
       await ledger.untilCommitted(2);
       assert.match(cluster.agent(NODE).log, /fenced all transactional IDs/);
 

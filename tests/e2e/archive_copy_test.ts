@@ -71,11 +71,11 @@ Deno.test("a copy of a data directory stays out of the archive until an operator
     const moved = await startCopy("moved");
     assert.match(await runStorage(moved, "claim", "--dry-run"), /^would claim/);
     assert.match(await runStorage(moved, "status"), /^backup +stopped; /m);
-    await runStorage(moved, "claim");
+    await runStorage(moved, "claim", "--yes");
     await untilBackedUp(moved);
     await moved.run("health");
     assert.match(
-      await runStorage(moved, "reset-backup"),
+      await runStorage(moved, "reset-backup", "--yes"),
       /^deleted \d+ objects/,
     );
     await untilBackedUp(moved);
@@ -85,7 +85,7 @@ Deno.test("a copy of a data directory stays out of the archive until an operator
 
     const directory = workspace.path("moved");
     await moved.agent("node-1").stop("SIGTERM");
-    const { stdout } = await workspace.run(["recover", directory]);
+    const { stdout } = await workspace.run(["recover", directory, "--dry-run"]);
     assert.ok(
       stdout.includes(
         `proglog backup restore ${archive.url} --cluster ${previous_prefix} --dry-run`,

@@ -101,7 +101,7 @@ testWith(
         "orders",
       ]] as const;
       for (const [cluster, log] of erased) {
-        await runStorage(cluster, "set", "--archive-keep", "0");
+        await runStorage(cluster, "set", "--archive-keep", "0", "--yes");
         await cluster.run("logs", "delete", log, "--yes");
         await runStorage(cluster, "pack");
       }

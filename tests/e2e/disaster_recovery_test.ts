@@ -175,7 +175,7 @@ async function recoverFromOne(cluster: Cluster, writer: Writer): Promise<void> {
   }
   const directory = cluster.dataDirectory(survivor);
   assert.match(
-    await run(workspace, "recover", directory),
+    await run(workspace, "recover", directory, "--dry-run"),
     /node-3 has the most entries/,
   );
   await run(workspace, "recover", directory, "--yes");

@@ -12,6 +12,7 @@ import type {
 } from "../../../net/client/mod.ts";
 import { localPlan } from "../../shared/plan.ts";
 import {
+  ambiguityError,
   findCursorReader,
   hasGroup,
   listCursorReaders,
@@ -49,10 +50,10 @@ export async function copyOffsets(
   const [cursor] = await listCursorReaders(client, {
     topic: sourceTopics.map(({ topic }) => topic),
   }, name);
+  const isGroup = request.kind === undefined && await hasGroup(client, name);
+  if (isGroup && cursor) throw ambiguityError(name, [cursor], ["--kind group"]);
   const kind = request.kind ??
-    (await hasGroup(client, name)
-      ? "group"
-      : (cursor ?? sourceCursor)?.kind ?? "group");
+    (isGroup ? "group" : (cursor ?? sourceCursor)?.kind ?? "group");
   const change = `reset ${kind} ${quoteName(name)} from ${quoteName(from)}`;
   if (kind === "queue" || kind === "cursor" && cursor?.kind === "queue") {
     const message = `Cannot ${change}: the target would be a work queue`;

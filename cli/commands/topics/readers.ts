@@ -225,14 +225,7 @@ export async function findCursorReader(
   }
   const isGroup = !kind && await hasGroup(client, name);
   if (readers.length === 1 && !isGroup) return readers[0];
-  const choices = readers.slice(0, 5).map((it) =>
-    `--kind ${it.kind} --topic ${it.topics[0]!.topic}`
-  );
-  if (isGroup) choices.unshift("--kind group");
-  const message = `The name ${quoteName(name)} is ambiguous: choose with ${
-    choices.join(" or ")
-  }`;
-  throw new ProglogError("invalid_argument", message);
+  throw ambiguityError(name, readers, isGroup ? ["--kind group"] : []);
 }
 
 /** Like `findCursorReader`, for a command that changes the reader. */
@@ -245,29 +238,40 @@ export async function findChangedReader(
     ...filter,
     acceptsTitle: true,
   });
-  if (reader === undefined) await refuseListedQueue(client, name, filter);
+  if (reader === undefined) await refuseNamesakes(client, name, filter);
   return reader;
 }
 
-/** Throws `invalid_argument` if no group has a name, and the list shows a queue under it. */
-async function refuseListedQueue(
+/**
+ * Throws `invalid_argument` if no group has a name, but a reader of another topic has it,
+ * or the list shows a queue under it. The command would otherwise create a group beside it.
+ */
+async function refuseNamesakes(
   client: ProglogClient,
   name: string,
   filter: ReaderFilter,
 ): Promise<void> {
   if (filter.kind !== undefined || await hasGroup(client, name)) return;
-  const queues = await listReadersByTitle(
-    client,
-    { ...filter, kind: "queue" },
-    name,
+  const readers = [
+    ...await listCursorReaders(client, {}, name),
+    ...await listReadersByTitle(client, { ...filter, kind: "queue" }, name),
+  ];
+  if (readers.length > 0) throw ambiguityError(name, readers, ["--kind group"]);
+}
+
+/** Returns the error for a name that may mean any of `readers`, or one of the other choices. */
+export function ambiguityError(
+  name: string,
+  readers: readonly Reader[],
+  otherChoices: readonly string[],
+): ProglogError {
+  const choices = readers.slice(0, 5).map((it) =>
+    `--kind ${it.kind} --topic ${it.topics[0]!.topic}`
   );
-  if (queues.length === 0) return;
-  throw new ProglogError(
-    "invalid_argument",
-    `There is no group ${
-      quoteName(name)
-    }, but \`proglog groups\` lists a queue under that name: choose with --kind queue or --kind group`,
-  );
+  const message = `The name ${quoteName(name)} is ambiguous: choose with ${
+    [...otherChoices, ...choices].join(" or ")
+  }`;
+  return new ProglogError("invalid_argument", message);
 }
 
 /** Reports whether a consumer group exists and is visible. */

@@ -24,10 +24,10 @@ async function getLevel({ client }: TestCluster) {
 /** Commands, the level that the runbook gives for each, and whether it has --dry-run. */
 const COMMANDS = [
   ["queues pause jobs", 11, false],
-  ["cursors reset audit --log jobs --by 1", 11, true],
+  ["cursors reset audit --log jobs --by 1 --yes", 11, true],
   ["produce --log jobs --idempotency-key k c", 11, false],
   ["logs create states --compact", 4, false],
-  ["logs set default --compact", 4, true],
+  ["logs set default --compact --yes", 4, true],
   [`logs rename jobs ${"n".repeat(201)}`, 7, false],
   ["topics create orders --partitions 2", 5, false],
   ["groups set billing proglog.rate.max=5", 14, true],

@@ -48,7 +48,7 @@ Deno.test("every revocation names the schedules that rely on the access", () =>
       assert.match(err, REMOVAL, line);
       assert.doesNotMatch(err, /report/, line);
     }
-    const unrelated = await run("access revoke shop consume:orders");
+    const unrelated = await run("access revoke shop consume:orders --yes");
     assert.doesNotMatch(unrelated.err, /schedule/);
 
     await expect("users delete shop --yes", REMOVAL);

@@ -195,7 +195,11 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
       assert.match(dump, name === "source" ? /a token of/ : /"redacted"/);
       assert(!dump.includes(hash));
     }
-    const { out } = await proglog(["recover", `${directory}/new/data`]);
+    const { out } = await proglog([
+      "recover",
+      `${directory}/new/data`,
+      "--dry-run",
+    ]);
     assert.match(out, /enabled users: app/);
   });
 });

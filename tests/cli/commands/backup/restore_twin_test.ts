@@ -92,7 +92,8 @@ function chooseOperation(
   }
   if (kind < 12) return command(`queues retry ${job} --yes`);
   if (kind < 15) return command(`queues retry ${job} --value "v${step}"`);
-  if (kind < 17) return command(`queues discard ${job} --yes`);
+  if (kind < 16) return command(`queues discard ${job} --yes`);
+  if (kind < 17) return command(`queues discard ${job} --dead --yes`);
   if (kind < 18) return command(`queues discard ${job} --drop --yes`);
   if (kind < 19) {
     // Only the original still lists a dead job that was replaced, and reports it as skipped.

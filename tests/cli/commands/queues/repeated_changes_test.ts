@@ -13,14 +13,27 @@ async function addJob(cluster: TestCluster) {
 Deno.test("queues discard and queues retry say that a job is resolved", async () => {
   await using cluster = await TestCluster.start();
   const change = await addJob(cluster);
-  // The first discard makes the job dead, and the second resolves it.
   assert.equal((await change("discard")).code, 0);
-  assert.equal((await change("discard")).code, 0);
+  assert.equal((await change("discard --dead")).code, 0);
   for (const line of ["discard", "retry"]) {
     const { code, err } = await change(line);
     assert.equal(code, 1);
     assert.match(err, /job a: it is already resolved/);
   }
+});
+
+Deno.test("a repeated queues discard leaves the job dead, so that it can be retried", async () => {
+  await using cluster = await TestCluster.start();
+  const change = await addJob(cluster);
+  assert.equal((await change("discard --dead")).code, 1);
+  assert.equal((await change("discard")).code, 0);
+  for (const job of ["--id a", "--id a --drop", "0", "0 --drop"]) {
+    const line = `queues discard mail ${job} --yes`;
+    const { code, err } = await cluster.run(line.split(" "));
+    assert.equal(code, 1, line);
+    assert.match(err, /already dead.*--dead/);
+  }
+  assert.equal((await change("retry")).code, 0);
 });
 
 Deno.test("queues discard and queues retry say that a job is canceled", async () => {

@@ -1,8 +1,6 @@
 // Tests of `proglog groups` with cursors and queues, and of `groups reset --from`.
 
 import assert from "node:assert/strict";
-import { TERMINAL_PROMPTER } from "../../../../cli/shared/prompt.ts";
-import { replace } from "../../support/proglog.ts";
 import {
   type SecureCluster,
   withSecureCluster,
@@ -56,16 +54,15 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
       await expect("groups describe c --kind cursor", /^cursor +c\n/, { env });
     });
 
-    await t.step("only a typed command needs no --kind", async () => {
-      for (const line of ["describe q", "reset q --to 3", "delete q"]) {
-        await expect(`groups ${line}`, /--kind queue --topic t\/7/, {
-          code: 1,
-        });
-      }
-      assert.deepEqual(await readOffsets("q --kind queue"), [0]);
-      const undo = replace(TERMINAL_PROMPTER, "isInteractive", true);
-      await expect("groups describe q", /^queue +q\n/).finally(undo);
-    });
+    await t.step(
+      "a name that only one reader has needs no --kind",
+      async () => {
+        await expect("groups describe q", /^queue +q\n/);
+        await expect("groups reset q --to 1 --dry-run", /^would move .*queue/);
+        await expect("groups delete q", /needs --yes/, { code: 1 });
+        assert.deepEqual(await readOffsets("q"), [0]);
+      },
+    );
 
     await t.step("a name on several topics is ambiguous", async () => {
       await expect(
@@ -131,20 +128,29 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
     });
 
     await t.step(
-      "a group takes precedence in a script, but not on a terminal",
+      "a reset moves a cursor, and creates a group beside it only with --kind",
       async () => {
+        const reset = "groups reset c2 --topic t --to 0";
+        await expect(reset, /^moved cursor c2/);
+        assert.deepEqual(await readOffsets("c2 --kind cursor"), [0, 0]);
         await expect(
-          "groups reset c2 --topic t --to 0",
-          /creates the group[^]*uses the group/,
-        );
-        assert.deepEqual(await readOffsets("c2"), [0, 0]);
-        assert.deepEqual(await readOffsets("c2 --kind cursor"), [2, 2]);
-        const undo = replace(TERMINAL_PROMPTER, "isInteractive", true);
-        await expect(
-          "groups delete c2 --yes",
-          /ambiguous: choose with --kind group or/,
+          "groups reset c2 --topic t/7 --to 0",
+          /--kind group or --kind cursor --topic t\b/,
           { code: 1 },
-        ).finally(undo);
+        );
+        await expect("groups describe c2 --kind group", /no consumer group/, {
+          code: 1,
+        });
+        await expect(`${reset} --kind group`, /creates the group/);
+        for (
+          const line of [reset, "groups reset c2 --from g", "groups delete c2"]
+        ) {
+          await expect(
+            `${line} --yes`,
+            /ambiguous: choose with --kind group or/,
+            { code: 1 },
+          );
+        }
       },
     );
 
@@ -163,7 +169,7 @@ Deno.test("proglog groups manages readers of all kinds", (t) =>
           ]
         ) {
           await expect(
-            `groups delete ${name}`,
+            `groups delete ${name} --yes`,
             /^deleted (cursor|queue|group) \w+ of topic t/,
           );
         }
@@ -182,14 +188,6 @@ Deno.test("groups list --prefix matches the name that the list shows", () =>
     await expect("queues set mail", /mail/);
     await expect("groups list --prefix ma", /^mail +queue /m);
     await expect("groups list --prefix workers", /^mail +queue /m);
-  }));
-
-Deno.test("a script that names a cursor without --kind is not told of a group", () =>
-  withSecureCluster(async ({ root, run }) => {
-    await root.cursors.put({ log: "default", cursor: "c", offset: 0 });
-    const { err } = await run("groups describe c");
-    assert.match(err, /means a consumer group.* --kind cursor --topic default/);
-    assert.doesNotMatch(err, /ambiguous/);
   }));
 
 /** Creates the queue "mail", in which job 0 is open, and jobs 1 to 3 have ended. */

@@ -36,11 +36,11 @@ Deno.test("reset --by moves relative to the committed offset", async (t) => {
   for (const { command, read, shift, commit } of readers) {
     await t.step(`${command} reports a clamped offset`, async () => {
       const cases = [
-        ["--by +1", 11],
+        ["--by +1 --yes", 11],
         ["--by -3", 8],
         ["--by 5 --dry-run", 8],
         [
-          "--by 99",
+          "--by 99 --yes",
           50,
           "offset 107 is clamped to 50: the end of partition 0 of topic t",
         ],
@@ -92,7 +92,7 @@ Deno.test("reset --by moves relative to the committed offset", async (t) => {
 
   await t.step("a partition without an offset does not move", async () => {
     assert.match(
-      (await run("groups reset g --by 1")).out,
+      (await run("groups reset g --by 1 --yes")).out,
       /no committed offset to shift in 1 of 2/,
     );
     assert.match(

@@ -209,8 +209,8 @@ testWithAgent(
       await run(`copy ${source} --to copy${n}`);
     }
     for (const position of ["@1h", "latest"]) {
-      await run(`cursors reset c --log orders --to ${position}`);
-      await run(`groups reset g --topic orders --to ${position}`);
+      await run(`cursors reset c --log orders --to ${position} --yes`);
+      await run(`groups reset g --topic orders --to ${position} --yes`);
       const cursors = client.cursors.list({ log });
       assert.deepEqual(
         await Array.fromAsync(cursors, ({ nextOffset }) => nextOffset),
@@ -281,7 +281,7 @@ testWithAgent(
   "a reset or a group reader is rejected while a transaction has pending offsets",
   async ({ client, producer, run }) => {
     await client.produce(["a", "b"], { log });
-    await run("groups reset g --topic orders --to 1");
+    await run("groups reset g --topic orders --to 1 --yes");
     await producer.sendOffset({ groupId: "g", topic: log, offset: 2 });
     const [{ cursor }] = await Array.fromAsync(client.cursors.list({ log }));
     const reset = "groups reset g --to earliest";

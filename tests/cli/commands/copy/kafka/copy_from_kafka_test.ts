@@ -184,7 +184,7 @@ Deno.test("copy from Kafka", async (t) => {
       const [, deletion] = /Run `proglog (topics delete .*?)`/.exec(out);
       const words = deletion.match(/'.*?'|\S+/g)
         .map((word) => word.replaceAll("'", ""));
-      assert.equal((await target.run(words)).code, 0, deletion);
+      assert.equal((await target.run([...words, "--yes"])).code, 0, deletion);
       assert.deepEqual(await target.values("twin"), ["healthy"], deletion);
       await assert.rejects(other.client.topics.describe("twin"));
       for (const [command] of out.matchAll(/`proglog (?!backup).*?`/g)) {

@@ -541,7 +541,7 @@ Deno.test("the remedies of a copy", async (t) => {
       const configs = { "cleanup.policy": "compact" };
       await client.topics.create("sparse", { configs });
       await client.produce([{ key: "k", value: "v" }], { log: "sparse" });
-      const reset = "groups reset sparse --topic sparse --to latest";
+      const reset = "groups reset sparse --topic sparse --to latest --yes";
       const { out } = await cluster.run(reset.split(" "));
       assert.match(out, /counts may include offsets without a record/);
     },

@@ -116,7 +116,7 @@ export class KafkaPart implements Part {
     });
     this.#offload = new Offload({
       clock: options.host.clock,
-      mode: options.options.kafkaOffload ?? "busy",
+      mode: options.options.kafkaOffload ?? "never",
       onChange: (isActive) => this.#advertiseOffload(isActive),
     });
     this.stats = new RequestStats(options.host.clock);

@@ -58,7 +58,7 @@ function getRemedy(
     case "low_memory":
       return "Restart it with a higher memory limit or --memory-budget; `proglog cluster usage` shows its tables and pools";
     case "saturated":
-      return "Let producers send larger batches (linger.ms), move consumers to followers (--kafka-offload), or give the node a faster core of its own. More cores do not raise this limit";
+      return "Let producers send larger batches (linger.ms), move consumers to followers (client.rack, or --kafka-offload busy), or give the node a faster core of its own. More cores do not raise this limit";
     case "restoring":
       return "If `proglog backup restore` is no longer running, run it again with the same arguments";
     case "retention_paused":

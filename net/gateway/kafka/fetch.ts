@@ -254,7 +254,7 @@ function toRequest(
  * byte quota stays, because each node would grant it the whole quota.
  */
 function mayOffload({ service }: KafkaContext, call: KafkaCall): boolean {
-  return recoversFromRedirects(call) &&
+  return recoversFromRedirects(call.connection) &&
     service.partitions.quota.getByteRate(call.peer, "consume") === Infinity;
 }
 

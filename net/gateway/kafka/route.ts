@@ -38,6 +38,8 @@ export interface KafkaConnection extends ConnectionInput {
   readonly isDisconnected: boolean;
   /** The name of the client library, or empty if the client has not reported it. */
   readonly softwareName: string;
+  /** The version of the client library, or empty if the client has not reported it. */
+  readonly softwareVersion: string;
   /** The version of the client's ApiVersions request, if it has sent one. */
   readonly handshakeVersion: number | undefined;
   /** Closes the connection, and logs the reason with the name of the client. */

@@ -53,8 +53,8 @@ export const ANONYMOUS_REQUEST_BYTES_MAX = 64 * 1024;
 const STEPPED_REQUEST_BYTES_MIN = 8 * 1024;
 /** Maximum number of errors that one request reports to the service. */
 const REPORTED_ERRORS_MAX = 16;
-/** The length at which the name of a client library is truncated. */
-const SOFTWARE_NAME_LENGTH_MAX = 64;
+/** The length at which the name and the version of a client library are truncated. */
+const SOFTWARE_TEXT_LENGTH_MAX = 64;
 /** The largest value of the field `throttle_time_ms`. */
 const THROTTLE_TIME_MAX_MS = 2 ** 31 - 1;
 /** The APIs that set up a connection. They need no authentication. */
@@ -139,6 +139,7 @@ export class Session implements RequestHandler, OpenConnection {
   readonly #sasl: SaslExchange;
   #clientId = "";
   #softwareName = "";
+  #softwareVersion = "";
   #isFinishing = false;
   #handshakeVersion: number | undefined;
   #isUnused = true;
@@ -182,6 +183,10 @@ export class Session implements RequestHandler, OpenConnection {
 
   get softwareName(): string {
     return this.#softwareName;
+  }
+
+  get softwareVersion(): string {
+    return this.#softwareVersion;
   }
 
   get handshakeVersion(): number | undefined {
@@ -337,11 +342,18 @@ export class Session implements RequestHandler, OpenConnection {
           request as RequestOf<typeof SASL_HANDSHAKE>,
         );
       default:
-        this.#handshakeVersion = apiVersion;
-        this.#softwareName = (request as RequestOf<typeof API_VERSIONS>)
-          .clientSoftwareName.slice(0, SOFTWARE_NAME_LENGTH_MAX);
+        this.#identify(apiVersion, request as RequestOf<typeof API_VERSIONS>);
         return this.#listApis();
     }
+  }
+
+  /** Stores what an ApiVersions request reveals about the client library. */
+  #identify(apiVersion: number, request: RequestOf<typeof API_VERSIONS>): void {
+    const { clientSoftwareName: name, clientSoftwareVersion: version } =
+      request;
+    this.#handshakeVersion = apiVersion;
+    this.#softwareName = name.slice(0, SOFTWARE_TEXT_LENGTH_MAX);
+    this.#softwareVersion = version.slice(0, SOFTWARE_TEXT_LENGTH_MAX);
   }
 
   #listApis(): ResponseOf<typeof API_VERSIONS> {

@@ -1,32 +1,27 @@
 /**
  * Decides which client libraries may be redirected to a follower without having asked
  * for it. They must return to the leader if that follower fails, rejects a fetch or
- * cannot be reached. These do not:
+ * cannot be reached. Only the libraries that pass tests/interop/kafka_offload_test.ts
+ * qualify, because many others do not:
  *
  * - Java before 3.4 stays for five minutes after an error (KAFKA-14379).
+ * - librdkafka before 2.6.1 asks the follower for the end of a partition for five minutes.
  * - franz-go keeps dialing a follower that has stopped, for 30 minutes.
- * - Sarama keeps dialing a follower that it cannot reach, for ten minutes or more.
+ * - Sarama keeps dialing a follower that it cannot reach, and may not name itself.
  * - KafkaJS sends no leader epoch, without which no follower serves a fetch.
  */
-import type { KafkaCall } from "../route.ts";
-import { isLibrdkafka } from "./librdkafka.ts";
+import type { KafkaConnection } from "../route.ts";
 
-/** The first version of Fetch whose response can redirect. */
-const REDIRECT_VERSION_MIN = 11;
-/** The version of Fetch that Java has sent since 3.5, and librdkafka since 2.5. */
-const RECOVERING_VERSION_MIN = 15;
+/** The tested libraries, by the name that they report, with the pattern of their version. */
+const TESTED_VERSIONS: ReadonlyMap<string, RegExp> = new Map([
+  ["apache-kafka-java", /^4\.4\./],
+  // The binding reports its own version, and then that of librdkafka.
+  ["confluent-kafka-python", /-rdkafka-2\.16\./],
+]);
 
-/**
- * Reports whether the sender of a fetch recovers from a bad redirect. A client that
- * skips the handshake is none of the known libraries, and is held to the protocol.
- */
+/** Reports whether a client is known to recover from a bad redirect. */
 export function recoversFromRedirects(
-  { connection, apiVersion }: KafkaCall,
+  { softwareName, softwareVersion }: KafkaConnection,
 ): boolean {
-  if (connection.handshakeVersion === undefined) {
-    return apiVersion >= REDIRECT_VERSION_MIN;
-  }
-  return apiVersion >= RECOVERING_VERSION_MIN &&
-    (connection.softwareName === "apache-kafka-java" ||
-      isLibrdkafka(connection));
+  return TESTED_VERSIONS.get(softwareName)?.test(softwareVersion) ?? false;
 }

@@ -5,6 +5,7 @@
  */
 import { isProglogError } from "../../../../core/errors.ts";
 import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
+import { API_VERSIONS } from "../../../../net/protocol/kafka/messages/connection.ts";
 import { FETCH } from "../../../../net/protocol/kafka/messages/records.ts";
 import type {
   Api,
@@ -26,6 +27,10 @@ import {
 
 /** The time after which a client abandons a request and its connection. */
 export const REQUEST_TIMEOUT_MS = 8_000;
+const OFFLOADED_LIBRARY = {
+  clientSoftwareName: "apache-kafka-java",
+  clientSoftwareVersion: "4.4.0",
+};
 
 /** The connections of one client to a broker for metadata, and to the leader. */
 export class KafkaSession {
@@ -229,7 +234,13 @@ export class KafkaSession {
     const subject = this.#subject;
     const target = { host, port: this.#port, protocol: "", subject };
     try {
-      return KafkaClient.over((await this.#machine.connect(target)).asSocket);
+      const { asSocket } = await this.#machine.connect(target);
+      const client = KafkaClient.over(asSocket);
+      // A leader offloads only the libraries that it knows.
+      if (this.#machine.world.hasBusyNodes) {
+        await this.send(client, API_VERSIONS, 3, OFFLOADED_LIBRARY);
+      }
+      return client;
     } catch (error) {
       if (!isProglogError(error, "unavailable")) throw error;
       return undefined;

@@ -232,7 +232,8 @@ export class TestBroker {
         return time.monotonicMs();
       },
       isDisconnected: false,
-      softwareName: "librdkafka",
+      softwareName: "confluent-kafka-python",
+      softwareVersion: "2.16.2-rdkafka-2.16.0",
       handshakeVersion: undefined,
       close,
       finish: reconnect,

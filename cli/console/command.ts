@@ -20,6 +20,8 @@ import {
 import { printLine } from "../terminal/output.ts";
 import { type Parsed, parseWholeNumber } from "../text/units.ts";
 
+const PROXY_HOPS_MAX = 10;
+
 /**
  * Returns the `console` command. It serves until it receives SIGINT or SIGTERM.
  */
@@ -93,6 +95,13 @@ function declareConsoleCommand() {
         "with --login: serve plain HTTP to a proxy that ends TLS at this URL, which may have a path",
         parseProxyUrl,
       ).conflicts(["serverTlsCertFile", "serverTlsKeyFile"]),
+    )
+    .addOption(
+      valueOption(
+        "--proxy-hops <count>",
+        "with --behind-proxy: number of addresses that the proxies append to X-Forwarded-For",
+        (text) => parseWholeNumber(text, { min: 1, max: PROXY_HOPS_MAX }),
+      ).default(1),
     );
 }
 
@@ -102,12 +111,13 @@ function selectVisitors(
   if (!values.login) return { kind: "link" };
   const {
     behindProxy,
+    proxyHops,
     serverTlsCertFile: certFile,
     serverTlsKeyFile: keyFile,
   } = values;
   const tls = behindProxy === undefined
     ? { certFile, keyFile }
-    : new URL(behindProxy);
+    : { url: new URL(behindProxy), hopCount: proxyHops };
   return { kind: "login", tls };
 }
 

@@ -29,6 +29,7 @@ import {
   startHttpServer,
 } from "./http_server.ts";
 import { LoginEntrance } from "./login_entrance.ts";
+import type { ProxyChain } from "./proxy_headers.ts";
 import { createPageRoute } from "./page.ts";
 import {
   createProxyMethods,
@@ -59,8 +60,8 @@ export type Visitors =
    * are the domain names by which browsers may reach it.
    */
   | { readonly kind: "anonymous"; readonly hosts: readonly string[] }
-  /** The users who log in. TLS ends at the console, or at the proxy with this URL. */
-  | { readonly kind: "login"; readonly tls: ServerFiles | URL };
+  /** The users who log in. TLS ends at the console, or at these proxies. */
+  | { readonly kind: "login"; readonly tls: ServerFiles | ProxyChain };
 
 /** The settings of `startConsole`. */
 export interface ConsoleOptions {
@@ -106,7 +107,7 @@ export async function startConsole(
     await startHttpServer({
       ...options,
       ...time,
-      tls: tls instanceof URL ? undefined : tls,
+      tls: tls && "url" in tls ? undefined : tls,
       methods: isReadOnly
         ? createReadOnlyMethods(clients)
         : createProxyMethods(clients),
@@ -144,7 +145,7 @@ function createEntrance(
         ...options,
         ...time,
         caFile: tls.caFile,
-        proxyUrl: visitors.tls instanceof URL ? visitors.tls : undefined,
+        proxies: "url" in visitors.tls ? visitors.tls : undefined,
         onEvent: printNotice,
       });
     default:
@@ -161,8 +162,8 @@ function createRouter(
   },
 ): HttpServerOptions["route"] {
   const hasLogins = visitors.kind === "login";
-  const basePath = hasLogins && visitors.tls instanceof URL
-    ? visitors.tls.pathname.slice(0, -1)
+  const basePath = hasLogins && "url" in visitors.tls
+    ? visitors.tls.url.pathname.slice(0, -1)
     : "";
   const hasSchemas = schemas !== undefined;
   const schemaRoutes = createSchemaRoutes(schemas);

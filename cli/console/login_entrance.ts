@@ -8,7 +8,6 @@
  *     DELETE /session   logs out
  */
 import type { X509Certificate } from "node:crypto";
-import { isIP } from "node:net";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { LOGIN_BYTES_MAX } from "../../core/limits.ts";
@@ -31,14 +30,19 @@ import {
   jsonRoute,
 } from "./http.ts";
 import { LoginLimiter } from "./login_limiter.ts";
+import {
+  findVisitorAddress,
+  lacksTls,
+  type ProxyChain,
+} from "./proxy_headers.ts";
 import { SessionClients } from "./session_clients.ts";
 
 /** The settings of a `LoginEntrance`. */
 export interface LoginEntranceOptions extends EntranceOptions {
   /** The CA file that verifies the nodes. */
   readonly caFile: string;
-  /** The public address of the proxy that ends TLS. Its path ends in a slash. */
-  readonly proxyUrl: URL | undefined;
+  /** The proxies that end TLS, if any. */
+  readonly proxies: ProxyChain | undefined;
   /** The certificate that the console presents, unless a proxy ends TLS. */
   readonly certificate: X509Certificate | undefined;
   readonly clock: Clock;
@@ -58,7 +62,7 @@ export class LoginEntrance implements Entrance {
     this.#options = options;
     this.#sessions = new SessionClients(options);
     this.#limiter = new LoginLimiter(options.clock);
-    this.url = options.proxyUrl?.href ??
+    this.url = options.proxies?.url.href ??
       `https://${formatBrowserAddress(options, options.certificate)}/`;
   }
 
@@ -66,12 +70,17 @@ export class LoginEntrance implements Entrance {
     const origin = getHeader(head, "origin");
     const isForeign = origin !== undefined && origin !== this.#getOrigin(head);
     if (isForeign || isCrossOriginFetch(head)) {
+      const header = isForeign ? "Origin" : "Sec-Fetch-Site";
       return rejectionRoute(
-        `it accepts requests only from pages of ${this.#getOrigin(head)}`,
+        `it accepts requests only from pages of ${
+          this.#getOrigin(head)
+        }, but the header ${header} names another site`,
       );
     }
-    if (/^http\b/i.test(getHeader(head, "x-forwarded-proto") ?? "")) {
-      return rejectionRoute(`logins need TLS, so use ${this.url}`);
+    if (lacksTls(head)) {
+      return rejectionRoute(
+        `logins need TLS, but the header X-Forwarded-Proto says "http"; use ${this.url}`,
+      );
     }
     if (head.path === "/session") return this.#routeSession(head);
     if (head.path === "/" || this.findSession(head) !== "") return undefined;
@@ -128,20 +137,23 @@ export class LoginEntrance implements Entrance {
   }
 
   #logIn(head: HttpHead, login: Login): Promise<LogInResponse> {
-    const { onEvent } = this.#options;
-    const host = this.#getVisitorHost(head);
-    return this.#limiter.run({ host, name: login.subject }, async () => {
-      try {
-        const response = await this.#sessions.logIn(login);
-        onEvent(`${quoteName(response.subject)} logged in from ${host}`);
-        return response;
-      } catch (error) {
-        if (!isProglogError(error)) throw error;
-        // The name is omitted, because it may be a mistyped secret.
-        onEvent(`a login from ${host} failed: ${error.code}`);
-        throw error;
-      }
-    });
+    const { onEvent, proxies } = this.#options;
+    const { host, source } = findVisitorAddress(head, proxies);
+    return this.#limiter.run(
+      { host, source, name: login.subject },
+      async () => {
+        try {
+          const response = await this.#sessions.logIn(login);
+          onEvent(`${quoteName(response.subject)} logged in from ${host}`);
+          return response;
+        } catch (error) {
+          if (!isProglogError(error)) throw error;
+          // The name is omitted, because it may be a mistyped secret.
+          onEvent(`a login from ${host} failed: ${error.code}`);
+          throw error;
+        }
+      },
+    );
   }
 
   /** Logs out. The browser loses its cookie even if the cluster cannot record that. */
@@ -181,12 +193,12 @@ export class LoginEntrance implements Entrance {
   }
 
   get #path(): string {
-    return this.#options.proxyUrl?.pathname ?? "/";
+    return this.#options.proxies?.url.pathname ?? "/";
   }
 
   /** Returns the origin at which the browser sees the console. */
   #getOrigin(head: HttpHead): string {
-    return this.#options.proxyUrl?.origin ??
+    return this.#options.proxies?.url.origin ??
       `https://${getHeader(head, ":authority")}`;
   }
 
@@ -198,15 +210,6 @@ export class LoginEntrance implements Entrance {
   #getCookieName(head: HttpHead): string {
     const [, port = "443"] = /:(\d+)$/.exec(this.#getOrigin(head)) ?? [];
     return `__${this.#path === "/" ? "Host" : "Secure"}-proglog-${port}`;
-  }
-
-  /** Returns the visitor's IP address. Only the last one that a declared proxy adds is trusted. */
-  #getVisitorHost({ headers, peer }: HttpHead): string {
-    const forwarded = headers.findLast(([name]) => name === "x-forwarded-for")
-      ?.[1].split(",").at(-1)?.trim() ?? "";
-    return this.#options.proxyUrl !== undefined && isIP(forwarded)
-      ? forwarded
-      : peer.address.replace(/:\d+$|[[\]]/g, "");
   }
 }
 

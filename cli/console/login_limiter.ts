@@ -8,6 +8,7 @@ import type { Clock } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { normalizeName } from "../../core/names.ts";
 import { MINUTE_MS, SECOND_MS } from "../../core/timing/time.ts";
+import type { VisitorAddress } from "./proxy_headers.ts";
 
 const WINDOW_MS = MINUTE_MS;
 /** Maximum number of failures in a window for one name from one address. */
@@ -37,13 +38,17 @@ export class LoginLimiter {
    * as failed while it runs, so parallel attempts have the same limit.
    */
   async run<T>(
-    { host, name }: { readonly host: string; readonly name: string },
+    attempt: VisitorAddress & { readonly name: string },
     logIn: () => Promise<T>,
   ): Promise<T> {
-    const network = toNetworkKey(host);
+    const network = toNetworkKey(attempt.host);
     const windows = [
-      this.#open(network, ADDRESS_FAILURES_MAX),
-      this.#open(`${network} ${normalizeName(name)}`, NAME_FAILURES_MAX),
+      this.#open(network, ADDRESS_FAILURES_MAX, attempt),
+      this.#open(
+        `${network} ${normalizeName(attempt.name)}`,
+        NAME_FAILURES_MAX,
+        attempt,
+      ),
     ];
     for (const window of windows) window.count += 1;
     let isFailure = false;
@@ -60,7 +65,11 @@ export class LoginLimiter {
   }
 
   /** Returns the current window of a key. Throws if it is full. */
-  #open(key: string, countMax: number): Window {
+  #open(
+    key: string,
+    countMax: number,
+    { host, source }: VisitorAddress,
+  ): Window {
     const nowMs = this.#clock.monotonicMs();
     for (const [oldKey, { endMs }] of this.#windows) {
       if (endMs > nowMs && this.#windows.size < WINDOWS_MAX) break;
@@ -71,9 +80,10 @@ export class LoginLimiter {
     this.#windows.set(key, window);
     if (window.count < countMax) return window;
     const seconds = Math.ceil((window.endMs - nowMs) / SECOND_MS);
+    const address = source ? `${host} (${source})` : host;
     throw new ProglogError(
       "overloaded",
-      `Cannot log in: too many attempts have failed. Try again in ${seconds} s`,
+      `Cannot log in: too many attempts have failed from the address ${address}. Try again in ${seconds} s`,
     );
   }
 }

@@ -111,6 +111,8 @@ console:
   # The URL at which an Ingress or another proxy with TLS serves the console, such as
   # https://tools.example.net/proglog/. The pods then serve plain HTTP.
   behindProxy: ""
+  # The number of addresses that the proxies append to X-Forwarded-For.
+  proxyHops: 1
   tls:
     # A Secret with the keys tls.crt and tls.key, from any CA. If empty, cert-manager
     # issues a certificate. Without cert-manager, the console then shares the nodes'

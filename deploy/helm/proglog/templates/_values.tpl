@@ -63,7 +63,7 @@ Warning: image.tag is the number {{ include "proglog.text" .Values.image.tag }}.
   "service." "lb annotations"
   "kafka." "enabled port protocol defaults advertiseAddress rackLabel external"
   "kafka.external." "enabled protocol port type host firstNodePort annotations loadBalancerSourceRanges"
-  "console." "enabled replicas port readOnly behindProxy tls service schemaRegistry resources podAnnotations podLabels nodeSelector tolerations"
+  "console." "enabled replicas port readOnly behindProxy proxyHops tls service schemaRegistry resources podAnnotations podLabels nodeSelector tolerations"
   "console.tls." "secretName dnsNames"
   "console.service." "type annotations"
   "console.schemaRegistry." "url loginSecretName caSecretName"

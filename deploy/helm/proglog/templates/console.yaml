@@ -59,6 +59,7 @@ spec:
             - --addr={{ $cluster }}.{{ .Release.Namespace }}:{{ .Values.rpcPort }}
             {{- with $console.behindProxy }}
             - {{ printf "--behind-proxy=%s" . | quote }}
+            - {{ printf "--proxy-hops=%v" $console.proxyHops | quote }}
             {{- end }}
             {{- if $console.readOnly }}
             - --read-only

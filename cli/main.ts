@@ -18,7 +18,6 @@ import {
   type AnyCommand,
   Command,
   CommanderError,
-  type CommandWith,
   Help,
   setOption,
 } from "./options/commander.ts";
@@ -43,10 +42,6 @@ import {
   commandPath,
   isClientCommand,
 } from "./options/options.ts";
-import {
-  findUnusedVariables,
-  type StartupWarnings,
-} from "./options/environment.ts";
 import { InputCheck } from "./options/input_check.ts";
 import {
   explainMisplacedName,
@@ -160,7 +155,8 @@ async function runCommand(
     parsedInput = input;
     program.hook("preAction", (_, command) => {
       path = resolveAlias(commandPath(command));
-      checkInput(command, input);
+      // A shell passes unfinished words to `completion`.
+      if (path !== "completion") input.run(command, getAllVariables());
     });
     program.hook("preAction", async (_, command) => {
       if (!isClientCommand(command) || command.name() === COPY_COMMAND) {
@@ -189,22 +185,6 @@ async function runCommand(
     printError(client ? addOwnFlags(failure.text, client) : failure.text);
     return failure.exitCode;
   }
-}
-
-/**
- * Checks the input of a command and prints the warnings. An agent writes them to
- * its log instead, and `completion` omits them because its stderr is not shown.
- */
-function checkInput(
-  command: CommandWith<StartupWarnings>,
-  input: InputCheck,
-): void {
-  const values = getAllVariables();
-  const unused = findUnusedVariables(command, values, SETTING_NAMES);
-  const warnings = input.run(command, { values, unused });
-  if (command.name() === "agent") {
-    setOption(command, "startupWarnings", { value: warnings });
-  } else if (command.name() !== "completion") warnings.forEach(printNotice);
 }
 
 /**

@@ -3,8 +3,7 @@
  * classifies other variables with the same prefix: those injected by
  * Kubernetes, and misspellings.
  */
-import type { AnyCommand, Option } from "./commander.ts";
-import { isActiveOption } from "./options.ts";
+import type { Option } from "./commander.ts";
 import { findClosestMatch } from "../../core/text/closest_match.ts";
 import {
   toVariableName,
@@ -21,8 +20,12 @@ const NON_OPTION_VARIABLES: readonly string[] = [
   "PROGLOG_CONFIG_DIR",
   "PROGLOG_RECORD_ATTEMPT",
   "PROGLOG_RECORD_COUNT",
+  "PROGLOG_RECORD_JOB_ID",
   "PROGLOG_RECORD_KEY",
   "PROGLOG_RECORD_OFFSET",
+  "PROGLOG_RECORD_PARTITION",
+  "PROGLOG_RECORD_TOMBSTONE",
+  "PROGLOG_RECORD_TOPIC",
   "PROGLOG_RUNTIME_DIR",
 ];
 
@@ -68,40 +71,6 @@ export function blankSettings(
   return Object.fromEntries(settings.map((name) => [name, ""]));
 }
 
-/** An environment variable that has no effect. */
-export interface UnusedVariable {
-  readonly name: string;
-  /** The variable name that corresponds to the intended option. */
-  readonly intended: string;
-  readonly advice: string;
-}
-
-/**
- * Returns the variables that are misspelled, or that stand for an option which
- * `command` accepts only as a flag. `knownOptions` are the configurable options.
- */
-export function findUnusedVariables(
-  command: AnyCommand,
-  variables: Readonly<Record<string, string>>,
-  knownOptions: ReadonlySet<string>,
-): UnusedVariable[] {
-  const flagOnly = command.options.flatMap((option) => {
-    const name = environmentVariableName(option);
-    const isUnused = variables[name] && !knownOptions.has(option.name()) &&
-      isActiveOption(command, option) &&
-      command.getOptionValueSource(option.attributeName()) !== "cli";
-    const advice = `pass --${option.name()} on the command line`;
-    return isUnused ? [{ name, intended: name, advice }] : [];
-  });
-  const misspelled = findMisspelledVariables(variables, knownOptions)
-    .filter(({ name }) => !flagOnly.some((other) => other.name === name))
-    .map((variable) => ({
-      ...variable,
-      advice: `did you mean ${variable.intended}?`,
-    }));
-  return [...flagOnly, ...misspelled];
-}
-
 /**
  * Returns the unknown PROGLOG_ variables that resemble a known one, each with
  * the name that was probably intended.
@@ -121,16 +90,10 @@ export function findMisspelledVariables(
   );
   return Object.entries(variables).flatMap(([name, value]) => {
     if (!name.startsWith(PREFIX) || known.has(name)) return [];
-    if (isKubernetesServiceVariable(name, value)) return [];
+    if (value === "" || isKubernetesServiceVariable(name, value)) return [];
     const intended = byNormalizedName.get(
       findClosestMatch(normalize(name), byNormalizedName.keys()) ?? "",
     );
     return intended === undefined ? [] : [{ name, intended }];
   });
 }
-
-/**
- * The warnings about ignored input, which main.ts passes to the agent
- * command.
- */
-export type StartupWarnings = { startupWarnings?: readonly string[] };

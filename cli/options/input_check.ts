@@ -1,33 +1,33 @@
 /**
- * Finds input that a command accepts but ignores or probably misreads: empty values,
- * repeated options, options that consumed the next flag, and unused environment
- * variables. The checks are derived from the declarations of every command.
+ * Enforces one rule for every command: input is applied or refused. It refuses empty
+ * values, repeated options, options that consumed the next flag or have no effect, and
+ * environment variables that were meant for the command but would not reach it.
  *
- * Such input keeps its meaning and causes a warning. It is a usage error only if the
- * command would delete from a log or a cluster that the user did not name.
+ * All commands share the environment and the config file, so a setting there that does
+ * not concern this command is no error. An empty variable counts as unset, unless a
+ * default would then choose the cluster, the topic or the identity.
  */
 import { formatEndpoint } from "../../core/address.ts";
 import { parseAgentAddress } from "../../net/settings/connection.ts";
 import { toVariableName } from "../../net/settings/sources.ts";
-import { hideUrlCredentials } from "../text/url_credentials.ts";
 import { type AnyCommand, type Option, optionSource } from "./commander.ts";
-import { environmentVariableName, type UnusedVariable } from "./environment.ts";
-import { findIneffectiveOptions, isDestructive } from "./option_effects.ts";
 import {
+  environmentVariableName,
+  findMisspelledVariables,
+  isKubernetesServiceVariable,
+} from "./environment.ts";
+import { findIneffectiveOptions } from "./option_effects.ts";
+import {
+  allowsEmpty,
   findOption,
+  isActiveOption,
   isClientCommand,
   isCommandLineOnly,
   isRepeatable,
 } from "./options.ts";
+import { SETTING_NAMES } from "./setting_names.ts";
 import { getLoadedConfig } from "./settings.ts";
 import { findMisreadSubcommand } from "./subcommands.ts";
-
-/** A part of the input that is ignored or probably misread. */
-interface Problem {
-  readonly message: string;
-  /** Whether the command may act on something that the user did not name. */
-  readonly affectsTarget: boolean;
-}
 
 /** One occurrence of an option on the command line. */
 interface Occurrence {
@@ -38,10 +38,7 @@ interface Occurrence {
 }
 
 /** The environment of a command. */
-interface Variables {
-  readonly values: Readonly<Record<string, string>>;
-  readonly unused: readonly UnusedVariable[];
-}
+type Variables = Readonly<Record<string, string>>;
 
 /**
  * The options that select what a command acts on. Each maps to the other options that
@@ -54,20 +51,7 @@ const TARGET_OPTIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ["cluster-id", ["addr", "context"]],
   ["log", ["topic"]],
   ["topic", ["log"]],
-  ["partition", ["log"]],
-  ["prefix", []],
-  ["owner", []],
 ]);
-
-/** The options and arguments for which the empty string is an ordinary value. */
-const MAY_BE_EMPTY = [
-  "--kafka-rack",
-  "--key",
-  "--reason",
-  "<key>",
-  "<value>",
-  "<prefix>",
-];
 
 /** The check of one command line. Create it before the program parses `args`. */
 export class InputCheck {
@@ -81,35 +65,29 @@ export class InputCheck {
   }
 
   /**
-   * Returns the warnings for a parsed command whose settings have been applied. Exits
-   * with a usage error if the command deletes data and its target is in doubt.
+   * Exits with a usage error if a parsed command would not apply all of its input. Call
+   * it after the settings have been applied.
    */
-  run(command: AnyCommand, variables: Variables): string[] {
+  run(command: AnyCommand, variables: Variables): void {
     this.#hasRun = true;
-    const problems = [
+    const [problem] = [
       ...this.#findConsumedFlags(),
       ...findEmptyValues(command, this.#occurrences),
-      ...findVariableProblems(command, variables),
+      ...findRepeatedOptions(this.#occurrences),
+      ...findIneffectiveOptions(command),
+      ...findMisreadSubcommand(command),
+      ...findUnreadVariables(command, variables),
+      ...findEmptyTargets(command, variables),
       ...findEmptyAddress(command, variables),
+      ...findEmptyIdentity(command, variables),
       ...findOverriddenContext(command),
     ];
-    const unsafe = problems.find(({ affectsTarget }) => affectsTarget);
-    if (unsafe !== undefined && isDestructive(command)) {
-      command.error(`nothing was changed, because ${unsafe.message}`);
-    }
-    return [
-      ...problems.map(({ message }) => message),
-      ...findOverriddenOptions(this.#occurrences),
-      ...findIneffectiveOptions(command),
-      ...findEmptyToken(command, variables),
-      ...findMisreadSubcommand(command),
-    ].map(hideUrlCredentials);
+    if (problem !== undefined) command.error(problem);
   }
 
-  /** Returns the warnings that may explain an error of the parser. */
+  /** Returns the problems that may explain an error of the parser. */
   explainParseError(): string[] {
-    if (this.#hasRun) return [];
-    return this.#findConsumedFlags().map(({ message }) => message);
+    return this.#hasRun ? [] : this.#findConsumedFlags();
   }
 
   #observe(command: AnyCommand): void {
@@ -122,25 +100,17 @@ export class InputCheck {
   }
 
   /** Finds the options whose value is the next flag, as in `--key $UNSET --json`. */
-  #findConsumedFlags(): Problem[] {
-    return this.#occurrences.flatMap(({ command, option, text }) => {
-      const consumed = command.options.find((other) =>
-        hasFlag(other, text?.split("=")[0])
-      )?.name();
-      const isSeparateWord = this.#args.some((word, index) =>
-        word === text && hasFlag(option, this.#args[index - 1])
-      );
-      if (!isSeparateWord || (consumed === undefined && text !== "--help")) {
-        return [];
-      }
-      return [{
-        message:
-          `${option.long} takes the flag ${text} as its value: add the missing value, or write ${option.long}=${text}`,
-        // With --help or --dry-run, the user has named nothing for deletion.
-        affectsTarget: consumed === undefined || consumed === "dry-run" ||
-          TARGET_OPTIONS.has(consumed) || TARGET_OPTIONS.has(option.name()),
-      }];
-    });
+  #findConsumedFlags(): string[] {
+    return this.#occurrences.filter(({ command, option, text }) => {
+      const isFlag = text === "--help" ||
+        command.options.some((other) => hasFlag(other, text?.split("=")[0]));
+      return isFlag &&
+        this.#args.some((word, index) =>
+          word === text && hasFlag(option, this.#args[index - 1])
+        );
+    }).map(({ option: { long }, text }) =>
+      `${long} takes the flag ${text} as its value: add the missing value, or write ${long}=${text}`
+    );
   }
 }
 
@@ -152,52 +122,50 @@ function hasFlag({ long, short }: Option, word: string | undefined): boolean {
 function findEmptyValues(
   command: AnyCommand,
   occurrences: readonly Occurrence[],
-): Problem[] {
+): string[] {
   const options = command.options.map((option) => ({
+    input: option,
     label: `--${option.name()}`,
     // A parser may hide an empty value: that of --addr returns the default address.
     value: readTexts(option, occurrences) ??
       command.getOptionValue(option.attributeName()),
     source: command.getOptionValueSource(option.attributeName()),
-    affectsTarget: TARGET_OPTIONS.has(option.name()),
   }));
   const operands = command.registeredArguments.map((argument, index) => ({
+    input: argument,
     label: `<${argument.name()}>`,
     value: command.args.slice(index, argument.variadic ? undefined : index + 1),
     source: "cli",
-    affectsTarget: true,
   }));
-  return [...options, ...operands].filter(({ label, value, source }) =>
-    source !== "default" && [value].flat().includes("") &&
-    !MAY_BE_EMPTY.includes(label)
-  ).map(({ label, source, affectsTarget }) => ({
-    message: source === "config"
-      ? `${label} is empty in the config file`
-      : `${label} is empty: check for an unset shell variable`,
-    affectsTarget,
-  }));
+  return [...options, ...operands].filter(({ input, value, source }) =>
+    source !== "default" && [value].flat().includes("") && !allowsEmpty(input)
+  ).map(({ label, source }) =>
+    source === "config"
+      ? `${label} is empty in the config file: give the key a value, or remove it`
+      : `${label} is empty: check for an unset shell variable`
+  );
 }
 
-/** Returns the unparsed values in effect; undefined if the option was not a flag. */
+/** Returns the unparsed values of an option; undefined if it was not a flag. */
 function readTexts(
   option: Option,
   occurrences: readonly Occurrence[],
 ): string[] | undefined {
-  const texts = occurrences.filter((other) =>
-    other.option.flags === option.flags
-  ).flatMap((
-    { text },
-  ) => text ?? []);
+  const texts = occurrences
+    .filter((other) => other.option.flags === option.flags)
+    .flatMap(({ text }) => text ?? []);
   if (texts.length === 0) return undefined;
-  if (!isRepeatable(option)) return texts.slice(-1);
-  return TARGET_OPTIONS.has(option.name()) ? splitList(texts) : texts;
+  const isTargetList = isRepeatable(option) &&
+    TARGET_OPTIONS.has(option.name());
+  return isTargetList ? splitList(texts) : texts;
 }
 
-/** Finds the occurrences that a later one replaces with a different value. */
-function findOverriddenOptions(occurrences: readonly Occurrence[]): string[] {
+/** Finds the options that have several different values, of which only one could apply. */
+function findRepeatedOptions(occurrences: readonly Occurrence[]): string[] {
   const format = ({ option, text }: Occurrence): string =>
     `--${option.name()}${text === undefined ? "" : ` "${text}"`}`;
-  const isKeyed = ({ flags }: Option): boolean => /<(key|log)=/.test(flags);
+  // A record may have several headers with one name, but a key has one value.
+  const isKeyed = ({ flags }: Option): boolean => /<(?!name)\S+=/.test(flags);
   const groups = Map.groupBy(
     occurrences.filter(({ option }) =>
       !isRepeatable(option) || isKeyed(option)
@@ -206,64 +174,87 @@ function findOverriddenOptions(occurrences: readonly Occurrence[]): string[] {
       `${option.attributeName()} ${isKeyed(option) ? text?.split("=")[0] : ""}`,
   );
   return [...groups.values()].flatMap((group) => {
-    const [last, ...ignored] = new Set(group.map(format).reverse());
-    return ignored.map((text) => `${text} is ignored: ${last} overrides it`);
+    const [first, second] = new Set(group.map(format));
+    if (second === undefined) return [];
+    return [`${first} conflicts with ${second}: pass only one of them`];
   });
 }
 
-/** Finds the unused variables, and the empty ones that would select the target. */
-function findVariableProblems(
+/**
+ * Finds the variables that would set an option of this command if they were spelled
+ * correctly, or if the option were not only a flag.
+ */
+function findUnreadVariables(
   command: AnyCommand,
-  { values, unused }: Variables,
-): Problem[] {
-  const implicitTargets = command.options.filter((option) =>
-    isImplicitTarget(command, option.name())
+  variables: Variables,
+): string[] {
+  const unset = command.options.filter((option) =>
+    isActiveOption(command, option) && !isChosen(command, option.name())
   );
-  const empty = implicitTargets.filter((option) => !isCommandLineOnly(option))
-    .map((option) => option.name())
-    .filter((name) => values[toVariableName(name)] === "");
-  return [
-    ...unused.map(({ name, intended, advice }) => ({
-      message: `the environment variable ${name} has no effect: ${advice}`,
-      affectsTarget: implicitTargets.map(environmentVariableName)
-        .includes(intended),
-    })),
-    ...empty.map((name) => ({
-      message: `the environment variable ${
-        toVariableName(name)
-      } is empty: unset it to use the default, or pass --${name}`,
-      affectsTarget: true,
-    })),
+  const flagOnly = unset.filter((option) => {
+    const name = environmentVariableName(option);
+    const value = variables[name];
+    return value && !SETTING_NAMES.has(option.name()) &&
+      !isKubernetesServiceVariable(name, value);
+  }).map((option) => ({
+    name: environmentVariableName(option),
+    advice: `unset it, or pass --${option.name()} on the command line`,
+  }));
+  const readable = [
+    ...unset.filter((option) => !isCommandLineOnly(option))
+      .map(environmentVariableName),
+    ...findOption(command, "config-file") ? ["PROGLOG_CONFIG_DIR"] : [],
+    ...isClientCommand(command) ? ["PROGLOG_AUTH_TOKEN"] : [],
   ];
+  const misspelled = findMisspelledVariables(variables, SETTING_NAMES)
+    .filter(({ intended }) =>
+      readable.includes(intended) && !variables[intended]
+    )
+    .map(({ name, intended }) => ({
+      name,
+      advice: `did you mean ${intended}?`,
+    }));
+  return [...flagOnly, ...misspelled].map(({ name, advice }) =>
+    `the environment variable ${name} has no effect: ${advice}`
+  );
 }
 
-/** Reports whether an option selects a target that no flag, argument or variable names. */
-function isImplicitTarget(command: AnyCommand, name: string): boolean {
-  const alternatives = TARGET_OPTIONS.get(name);
-  if (alternatives === undefined || !isClientCommand(command)) return false;
-  return ![name, ...alternatives].some((candidate) => {
+/** Finds the empty variables that would leave the choice of the target to a default. */
+function findEmptyTargets(command: AnyCommand, variables: Variables): string[] {
+  if (!isClientCommand(command)) return [];
+  return command.options.filter((option) =>
+    TARGET_OPTIONS.has(option.name()) && !isCommandLineOnly(option) &&
+    variables[environmentVariableName(option)] === "" &&
+    !isChosen(command, option.name())
+  ).map((option) =>
+    `the environment variable ${
+      environmentVariableName(option)
+    } is empty: unset it to use the default, or pass --${option.name()}`
+  );
+}
+
+/** Reports whether a flag, an argument or a variable makes the choice of an option. */
+function isChosen(command: AnyCommand, name: string): boolean {
+  const argument = command.args.length > 0
+    ? command.registeredArguments[0]?.name()
+    : undefined;
+  return [name, ...TARGET_OPTIONS.get(name) ?? []].some((candidate) => {
     const key = findOption(command, candidate)?.attributeName() ?? "";
     const source = command.getOptionValueSource(key);
-    const isArgument = command.args.length > 0 &&
-      command.registeredArguments[0]?.name() === candidate;
-    return source === "cli" || source === "env" || isArgument;
+    return source === "cli" || source === "env" ||
+      argument?.endsWith(candidate);
   });
 }
 
 /** Finds an empty address in PROGLOG_ADDR or the config file, which selects a default. */
-function findEmptyAddress(
-  command: AnyCommand,
-  variables: Variables,
-): Problem[] {
+function findEmptyAddress(command: AnyCommand, variables: Variables): string[] {
   if (!isClientCommand(command)) return [];
-  const check = (origin: string, value: unknown): Problem[] =>
+  const check = (origin: string, value: unknown): string[] =>
     value !== undefined && splitList(value).includes("")
-      ? [{ message: `${origin} has an empty address`, affectsTarget: true }]
+      ? [`${origin} has an empty address`]
       : [];
   const source = optionSource(command, "addr");
-  if (source === "env") {
-    return check("PROGLOG_ADDR", variables.values["PROGLOG_ADDR"]);
-  }
+  if (source === "env") return check("PROGLOG_ADDR", variables["PROGLOG_ADDR"]);
   if (source === "cli") return [];
   const config = getLoadedConfig(command);
   return check(
@@ -272,16 +263,19 @@ function findEmptyAddress(
   );
 }
 
-/** Finds an empty token, which makes a command fall back to the default certificate. */
-function findEmptyToken(command: AnyCommand, { values }: Variables): string[] {
+/** Finds an empty credential, which would make a command use the default certificate. */
+function findEmptyIdentity(
+  command: AnyCommand,
+  variables: Variables,
+): string[] {
   if (!isClientCommand(command)) return [];
   const { bearer, insecure, as: name } = command.opts();
-  if (bearer || insecure || name) return [];
-  return ["auth-token", "token-file"].map(toVariableName).filter((variable) =>
-    values[variable] === ""
-  )
+  const hasCertificate = optionSource(command, "tlsCertFile") !== "default";
+  if (bearer || insecure || name || hasCertificate) return [];
+  return ["auth-token", "token-file", "as", "tls-cert-file"].map(toVariableName)
+    .filter((variable) => variables[variable] === "")
     .map((variable) =>
-      `the environment variable ${variable} is empty, so the command uses a certificate`
+      `the environment variable ${variable} is empty: unset it to use the default certificate`
     );
 }
 
@@ -290,22 +284,22 @@ function splitList(value: unknown): string[] {
   return [value].flat().join(",").split(",").map((text) => text.trim());
 }
 
-/** Finds a PROGLOG_ADDR that sends a command to an address outside its --context. */
-function findOverriddenContext(command: AnyCommand): Problem[] {
+/** Finds a PROGLOG_ADDR that may send a command to another cluster than its --context. */
+function findOverriddenContext(command: AnyCommand): string[] {
   if (
     !isClientCommand(command) || optionSource(command, "context") !== "cli" ||
     optionSource(command, "addr") !== "env"
   ) return [];
   const { addr, context, clusterId } = command.opts();
+  // With a cluster ID from a flag or the config file, the client rejects other clusters.
+  if (clusterId && optionSource(command, "clusterId") !== "env") return [];
   const configured = getLoadedConfig(command)?.context.get("addr");
   if (configured === undefined) return [];
   const addresses = splitList(configured)
     .flatMap((text) => parseAgentAddress(text) ?? [])
     .map(formatEndpoint);
   if (addr.every((one) => addresses.includes(formatEndpoint(one)))) return [];
-  return [{
-    message: `PROGLOG_ADDR overrides the address of the context "${context}"`,
-    // With a cluster ID from the config file, the client rejects other clusters.
-    affectsTarget: !clusterId || optionSource(command, "clusterId") === "env",
-  }];
+  return [
+    `PROGLOG_ADDR overrides the address of the context "${context}": unset it, or pass --addr`,
+  ];
 }

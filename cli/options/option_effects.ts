@@ -1,7 +1,7 @@
 /**
- * Describes how the options of a command interact: which have no effect in a
- * combination, and which make the command delete data. These combinations were accepted
- * by a release. A new option declares `conflicts()` instead, which is a usage error.
+ * The combinations in which a flag would have no effect, and is therefore refused.
+ * Unlike `conflicts()`, these rules also see options from the environment and the config
+ * file, and can require another option.
  */
 import type { AnyCommand } from "./commander.ts";
 import { resolveAlias } from "./former_commands.ts";
@@ -49,12 +49,6 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
   },
   {
     command: "agent",
-    options: ["rpc-port"],
-    when: "with",
-    others: ["rpc-addr"],
-  },
-  {
-    command: "agent",
     options: [
       "advertise-kafka-addr",
       "kafka-offload",
@@ -62,7 +56,7 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
       "kafka-session-lifetime",
     ],
     when: "without",
-    others: ["kafka-addr"],
+    others: ["kafka-addr", "kafka-env"],
   },
   {
     command: "agent",
@@ -173,44 +167,12 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
 ];
 
 /**
- * The commands that delete data only with one of the listed options. Any other command
- * is destructive if its help lists both --dry-run and --yes.
- */
-export const DESTRUCTIVE_OPTIONS: ReadonlyMap<string, readonly string[]> =
-  new Map([
-    ["produce", ["tombstone"]],
-    ["logs set", [
-      "retention-bytes",
-      "retention-age",
-      "compact",
-      "tombstone-age",
-      "compact-lag",
-    ]],
-    ["backup set", ["archive-keep", "erase-within"]],
-    ["repair discarded", ["delete"]],
-    ["repair recover", ["yes"]],
-    ["topics grow", []],
-    ["queues retry", []],
-    ["cluster feature-level raise", []],
-  ]);
-
-/** Reports whether a parsed command deletes data. A dry run does not. */
-export function isDestructive(command: AnyCommand): boolean {
-  if (isSet(command, "dry-run")) return false;
-  const options = DESTRUCTIVE_OPTIONS.get(resolveAlias(commandPath(command)));
-  return options?.some((name) => isSet(command, name)) ??
-    ["dry-run", "yes"].every((name) =>
-      findOption(command, name)?.hidden === false
-    );
-}
-
-/**
- * Returns a warning for each option on the command line that has no effect. Other
- * sources cause no warning, because all commands share them.
+ * Returns a message for each option on the command line that has no effect. Other
+ * sources cause none, because all commands share them.
  */
 export function findIneffectiveOptions(command: AnyCommand): string[] {
   const path = resolveAlias(commandPath(command));
-  const warnings = INEFFECTIVE_RULES.flatMap((rule) => {
+  const problems = INEFFECTIVE_RULES.flatMap((rule) => {
     if ((rule.command ?? path) !== path) return [];
     const present = rule.others.find((name) => isSet(command, name));
     if ((present !== undefined) !== (rule.when === "with")) return [];
@@ -220,7 +182,7 @@ export function findIneffectiveOptions(command: AnyCommand): string[] {
     )
       .map((name) => `--${name} has no effect ${rule.when} --${others}`);
   });
-  if (warnings.length > 0) return warnings;
+  if (problems.length > 0) return problems;
   return command.options.filter((option) =>
     !isActiveOption(command, option) &&
     readOption(command, option.name()).source === "cli"

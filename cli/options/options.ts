@@ -151,6 +151,16 @@ export function isCommandLineOnly(option: Option): boolean {
   return "isCommandLineOnly" in option;
 }
 
+/** Marks an option or an argument for which the empty string is an ordinary value. */
+export function mayBeEmpty<T extends object>(input: T): T {
+  return Object.assign(input, { mayBeEmpty: true });
+}
+
+/** Reports whether an option or an argument was marked with {@link mayBeEmpty}. */
+export function allowsEmpty(input: object): boolean {
+  return "mayBeEmpty" in input;
+}
+
 const REPEATABLE_SUFFIX = "(repeatable)";
 
 /** Reports whether an option may be given more than once. */

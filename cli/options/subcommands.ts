@@ -21,16 +21,16 @@ const SYNONYMS: readonly (readonly string[])[] = [
   ["help"],
 ];
 
-/** Returns a warning if a default subcommand took a verb as its argument. */
+/** Returns a message if a default subcommand took a verb as its argument. */
 export function findMisreadSubcommand(command: AnyCommand): string[] {
   const parent = findDefaultingParent(command);
   const [word] = command.args;
   const [argument] = command.registeredArguments;
   if (!parent || !word || !argument || !isVerb(parent, word)) return [];
   return [
-    `"${word}" is read as the ${argument.name()} of \`proglog ${
+    `"${word}" looks like a command. To use it as the ${argument.name()}, write \`proglog ${
       commandPath(command)
-    }\`, not as a command. ${formatAdvice(parent, word)}`,
+    } ${word}\`. ${formatAdvice(parent, word)}`,
   ];
 }
 

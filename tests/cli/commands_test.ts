@@ -6,7 +6,6 @@ import type { Command } from "commander";
 import { completionScript } from "../../cli/commands/help/completion.ts";
 import { buildProgram } from "../../cli/main.ts";
 import { FORMER_COMMANDS } from "../../cli/options/former_commands.ts";
-import { isDestructive } from "../../cli/options/option_effects.ts";
 import {
   commandPath,
   findOption,
@@ -200,6 +199,7 @@ Deno.test("status and backup verify read the settings of a mode only in that mod
   assert.deepEqual([verified.code, verified.err], [0, ""]);
   assert.equal(JSON.parse(verified.out).logs[0].name, "default");
   const deep = await cluster.run(["backup", "verify", file, "--deep"]);
+  assert.equal(deep.code, 2);
   assert.match(deep.err, /--deep has no effect/);
   assert.equal((await cluster.run(["backup", "verify"])).code, 2);
 });
@@ -298,12 +298,4 @@ Deno.test("buildProgram() lets every subcommand accept --yes", async () => {
   const { commands } = await buildProgram();
   const subcommands = commands.flatMap((command) => command.commands);
   assert.deepEqual(subcommands.flatMap(findRejecting), []);
-});
-
-Deno.test("isDestructive() does not count a hidden --yes", async () => {
-  const { commands } = await buildProgram();
-  const topics = commands.find((command) => command.name() === "topics");
-  const find = (name) => topics.commands.find((it) => it.name() === name);
-  assert.equal(isDestructive(find("create")), false);
-  assert.equal(isDestructive(find("delete")), true);
 });

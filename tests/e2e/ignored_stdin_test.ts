@@ -35,7 +35,7 @@ Deno.test("produce reports ignored stdin, does not read that of a loop, and stor
       'cat file | "$@" produce orders',
       'f() { "$@" produce orders; :; }; cat file | f "$@"',
     ]
-  ) await run(script, /it names a topic.*--topic orders`/, 1);
+  ) await run(script, /it names a topic.*--topic orders/, 1);
   assert.deepEqual(await cluster.values("default"), [
     "orders",
     "orders",

@@ -48,7 +48,6 @@ import {
   configurableOptions,
   literalPathWarnings,
 } from "../../options/settings.ts";
-import type { StartupWarnings } from "../../options/environment.ts";
 
 /** The info messages that an agent prints on a terminal, unless --log-level is set. */
 const BRIEF_MESSAGES =
@@ -58,7 +57,7 @@ const BRIEF_MESSAGES =
  * Starts an agent, and stops it after a signal or when it leaves the cluster.
  */
 export async function runAgent(
-  command: CommandWith<AgentValues & StartupWarnings & ConsoleValues>,
+  command: CommandWith<AgentValues & ConsoleValues>,
 ): Promise<void> {
   const requestedOptions = readAgentOptions(command);
   const consoleRequest = readConsoleRequest(command);
@@ -79,7 +78,6 @@ export async function runAgent(
       ? { directory: resolve(command.opts().dataDir), warnings: [] }
       : chooseDataDirectory(getEnv);
   const warnings = [
-    ...command.opts().startupWarnings ?? [],
     ...dataDirectoryWarnings,
     ...zeroRetentionWarnings(command.opts()),
     ...literalPathWarnings(command, getEnv),

@@ -28,7 +28,7 @@ import {
   runPlan,
 } from "../../shared/plan.ts";
 import { isDrained } from "../../shared/node_problems.ts";
-import { logOption } from "../../shared/topic_option.ts";
+import { logOption, topicOption } from "../../shared/topic_option.ts";
 import {
   printEscaped,
   printJson,
@@ -64,9 +64,10 @@ export function transferLeaderCommand(): AnyCommand {
       "name or ID of the new leader (default: the most up-to-date voter)",
     )
     .addOption(logOption().default("default"))
+    .addOption(topicOption("same as --log").hideHelp())
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
-      const { to, log } = cmd.opts();
+      const { to, topic, log } = cmd.opts();
       const snapshot = await tryTakeSnapshot(options);
       const leader = await withClient(options, async (client) => {
         const members = await client.members().catch((error) => {
@@ -74,7 +75,7 @@ export function transferLeaderCommand(): AnyCommand {
           throw error;
         });
         const leader = await client.transferLeader({
-          log,
+          log: topic ?? log,
           ...(to !== undefined && { to }),
         });
         const member = members.find(({ name }) => name === leader.leaderName);

@@ -88,18 +88,9 @@ type StartPosition = Required<Pick<ConsumeRange, "start" | "offset">>;
 
 /** Creates the `proglog consume` command. */
 export function consumeCommand(): AnyCommand {
-  const command = declareConsumeCommand();
-  // A script may override --topic by repeating it, so a repetition cannot add a topic.
-  const topics = new Set<string>();
-  command.on("option:topic", (topic: string) => topics.add(topic));
-  return command.action((_, cmd) => {
-    if (topics.size > 1) {
-      printNotice(
-        `to read all of these topics, use --topic '${[...topics].join(",")}'`,
-      );
-    }
-    return withSchemas(cmd, (schemas) => consume(cmd, schemas));
-  });
+  return declareConsumeCommand().action((_, cmd) =>
+    withSchemas(cmd, (schemas) => consume(cmd, schemas))
+  );
 }
 
 type ConsumeValues = OptionsOf<typeof declareConsumeCommand>;

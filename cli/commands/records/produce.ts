@@ -12,6 +12,7 @@ import {
 import {
   addOptions,
   type AnyCommand,
+  Argument,
   type CommandWith,
   Option,
   type OptionsOf,
@@ -30,6 +31,7 @@ import {
   addClientOptions,
   commandLineOnly,
   defineCommand,
+  mayBeEmpty,
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
@@ -53,11 +55,7 @@ import { checkDelayApplies } from "./produce_delay.ts";
 import { jobIdOptions, produceJobs } from "./produce_ids.ts";
 import { produceOnce, type RecordSource } from "./produce_once.ts";
 import { idempotencyOptions } from "../../options/idempotency_options.ts";
-import {
-  createReplacementWarner,
-  recordOptions,
-  toCommonFields,
-} from "./produce_options.ts";
+import { recordOptions, toCommonFields } from "./produce_options.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { addRegistryOptions } from "../../options/registry_options.ts";
 import type { Schemas } from "../../schemas/types.ts";
@@ -65,7 +63,8 @@ import { findTopicOfLog, RecordEncoder } from "./record_encoder.ts";
 import { withSchemas } from "./registry.ts";
 import { checkSchemaOptions, schemaOptions } from "./schema_options.ts";
 import { JsonRecordParser } from "./record_json.ts";
-import { checkValueIsNoTarget, warnOfUnusedInput } from "./unused_input.ts";
+import { checkFirstValueIsNoTopic, checkLineOptions } from "./produce_input.ts";
+import { warnOfUnusedInput } from "./unused_input.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 import { ImportProducer } from "./import_producer.ts";
 
@@ -113,10 +112,12 @@ Following a file:
       "proglog produce --topic orders --schema-registry http://registry:8081 < orders.jsonl",
       "proglog consume --json | proglog produce --json-input --addr other:8400",
     ],
-  }).argument(
-    "[value...]",
-    "record values; if there are none, each line of stdin is a record",
-  );
+  }).addArgument(mayBeEmpty(
+    new Argument(
+      "[value...]",
+      "record values; if there are none, each line of stdin is a record",
+    ),
+  ));
   const producer = addOptions(
     addOptions(addClientOptions(command), recordOptions()),
     onceOptions(),
@@ -204,6 +205,7 @@ async function produce(
   if (options.replace && !addsJobs) {
     command.error("--replace requires --job-id or --job-id-field");
   }
+  checkLineOptions(command);
   warnOfUnusedInput(command, values);
   if (options.delay && !addsJobs) {
     // The header of a record holds a due time, which the leader compares with its clock.
@@ -228,7 +230,7 @@ async function produce(
     const { delay: _delay, due: _due, ...withoutDelay } = options;
     const topic = options.topic ?? options.log;
     return await withClient(readClientOptions(command), async (client) => {
-      await checkValueIsNoTarget(client, command);
+      await checkFirstValueIsNoTopic(client, command);
       await checkDelayApplies(client, options);
       await produceJobs(client, toSource(values, withoutDelay, encoder), {
         ...options,
@@ -388,7 +390,7 @@ function withTargetClient(
   return withClient(
     readClientOptions(command),
     async (client, reportOutage) => {
-      await checkValueIsNoTarget(client, command);
+      await checkFirstValueIsNoTopic(client, command);
       await checkDelayApplies(client, command.opts());
       await withTopicWarning(client, advice, () => run(client, reportOutage));
     },
@@ -454,13 +456,11 @@ function createJsonParser(
   if (!options.jsonInput && !options.jsonBase64) return undefined;
   // --partition overrides the field explicitly.
   let shouldWarn = options.partition === undefined;
-  const warnOfReplacedFields = createReplacementWarner(options);
   return new JsonRecordParser({
     isBase64: options.jsonBase64,
     hasEncoder: encoder !== undefined,
     warn: printNotice,
     onRecord(record, partition): void {
-      warnOfReplacedFields(record);
       if (producer instanceof ImportProducer) {
         return producer.place(record, partition);
       }

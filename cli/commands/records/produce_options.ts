@@ -30,11 +30,14 @@ const utf8 = new TextEncoder();
 /** Declares the options that determine the contents of records. */
 export function recordOptions() {
   return new Command()
-    .option("-k, --key <text>", "key for every record")
+    .option(
+      "-k, --key <text>",
+      "key for every record, also in place of the key of a JSON record",
+    )
     .addOption(
       repeatableOption(
         "--header <name=value>",
-        "header for every record",
+        "header for every record; a JSON record keeps its headers of other names",
         parseHeader,
       ),
     )
@@ -155,7 +158,13 @@ export function withCommonFields(
   // The schema of a key that was replaced does not apply to the new one.
   const origins = record.origins && common.key &&
     { origins: { value: record.origins.value } };
-  return { ...record, ...common, ...origins };
+  const result = { ...record, ...common, ...origins };
+  if (!record.headers?.length || common.headers === undefined) return result;
+  const added = common.headers;
+  const kept = record.headers.filter(({ name }) =>
+    !added.some((header) => header.name === name)
+  );
+  return { ...result, headers: [...kept, ...added] };
 }
 
 /**
@@ -271,21 +280,4 @@ function splitKeyAndValue(separator: Uint8Array, line: Uint8Array): NewRecord {
     index = line.indexOf(firstByte, index + 1);
   }
   return { value: line };
-}
-
-/** Returns a function that warns, once for each field, if an option replaces that of a record. */
-export function createReplacementWarner(
-  options: OptionsOf<typeof recordOptions>,
-): (record: NewRecord) => void {
-  const pending = new Set(Object.keys(toCommonFields(options) ?? {}));
-  return ({ key, headers }) => {
-    if (key?.length && pending.delete("key")) {
-      printNotice('--key replaces the field "key" of each record');
-    }
-    if (headers?.length && pending.delete("headers")) {
-      printNotice(
-        '--header, --delay and --due replace the field "headers" of each record',
-      );
-    }
-  };
 }

@@ -1,7 +1,5 @@
 /** The checks of `proglog produce` for input that it does not read. */
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
-import type { ProglogClient } from "../../../net/client/client.ts";
 import {
   getRedirectedFileSize,
   isStdinPipe,
@@ -9,22 +7,11 @@ import {
 import type { AnyCommand } from "../../options/commander.ts";
 import { printNotice } from "../../terminal/output.ts";
 
-/** The options that apply only to lines, by attribute name. */
-const LINE_OPTIONS = ["keySeparator", "delimiter"];
-
-/** Warns about headers, options for lines and stdin that the records do not use. */
+/** Warns about stdin that the records do not use. */
 export function warnOfUnusedInput(
   command: AnyCommand,
   values: readonly string[],
 ): void {
-  const isFlag = (key: string): boolean =>
-    command.getOptionValueSource(key) === "cli";
-  const isJson = ["jsonInput", "jsonBase64"].some((key) =>
-    command.getOptionValue(key)
-  );
-  if (isJson && isFlag("header")) {
-    printNotice("--header replaces all headers of the JSON records");
-  }
   const source = ["follow", "tombstone", "file"].find((key) =>
     command.getOptionValue(key) !== undefined
   );
@@ -32,12 +19,6 @@ export function warnOfUnusedInput(
   const reason = `the records come from ${
     source === undefined ? "the arguments" : `--${source}`
   }`;
-  for (const option of source === "follow" ? [] : command.options) {
-    const key = option.attributeName();
-    if (LINE_OPTIONS.includes(key) && isFlag(key)) {
-      printNotice(`${option.long} has no effect, because ${reason}`);
-    }
-  }
   // `--file /dev/stdin` reads stdin.
   const paths = ["file", "follow"].flatMap((key) =>
     command.getOptionValue(key)
@@ -47,31 +28,6 @@ export function warnOfUnusedInput(
   const name = findPossibleTarget(command);
   if (name === undefined || !isStdinRedirected()) return;
   printNotice(`stdin is ignored, because ${reason}. ${formatAdvice(name)}`);
-}
-
-/**
- * Throws `invalid_argument` for `proglog produce NAME` if NAME is a topic, because the
- * name was probably meant as the target, and not as a record.
- */
-export async function checkValueIsNoTarget(
-  { logs }: Pick<ProglogClient, "logs">,
-  command: AnyCommand,
-): Promise<void> {
-  const name = findPossibleTarget(command);
-  if (name === undefined) return;
-  try {
-    await logs.describe(name);
-  } catch (error) {
-    // The append reports any failure that also concerns it.
-    if (isProglogError(error)) return;
-    throw error;
-  }
-  throw new ProglogError(
-    "invalid_argument",
-    `Cannot append "${name}" as a record: it names a topic. ${
-      formatAdvice(name)
-    }. To append the name itself, name its target with --topic`,
-  );
 }
 
 /** Returns the only argument if it could be a log's name, and no flag names a target or a file. */

@@ -8,10 +8,7 @@ import type { Argument, Command, Option } from "commander";
 import { buildProgram } from "../../../cli/main.ts";
 import { resolveAlias } from "../../../cli/options/former_commands.ts";
 import { CONNECTION_HEADING } from "../../../cli/options/help_format.ts";
-import {
-  DESTRUCTIVE_OPTIONS,
-  INEFFECTIVE_RULES,
-} from "../../../cli/options/option_effects.ts";
+import { INEFFECTIVE_RULES } from "../../../cli/options/option_effects.ts";
 import {
   commandPath,
   findOption,
@@ -64,17 +61,10 @@ const SAMPLES = [
 /** The placeholders of values that may be any text, or that the action validates. */
 const TEXT_PLACEHOLDER =
   /<(text|command|path|dir|file|url|addr|id|key|name.*|log|topic|source|target|node|subject|user|pattern|option|expression|schema)>/;
-/** The options for which the empty string is an ordinary value. */
-const MAY_BE_EMPTY = ["--key", "--reason", "--kafka-rack"];
-/** The commands that always delete, recognized independently of their options. */
-const DELETING_VERB =
-  /\b(delete|trim|discard|reset|abort|accept-loss|release)$|^(cluster )?(remove|leave)$/;
-const TARGET_FLAG =
-  /^--(log|topic|prefix|owner|context|addr|cluster-id|config-file)$/;
 
 const PROGRAM = await buildProgram();
 const COMMANDS = listCommands(PROGRAM);
-// `completion` prints no warnings, because a shell runs it. `help` is a shorthand.
+// `completion` checks no input, because a shell runs it. `help` is a shorthand.
 const LEAVES = COMMANDS.filter((command) =>
   hasAction(command) &&
   !["completion", "help"].includes(command.name())
@@ -134,19 +124,17 @@ function toLine(
   ];
 }
 
-type Outcome = "used" | "warned" | "refused";
+type Outcome = "used" | "refused";
 
 /** Parses a command line, and returns how it was handled. */
 async function parse(args: string[], env: Record<string, string>) {
-  let logged: string[] | undefined;
+  let hasRun = false;
   let parsed: Command | undefined;
   const build = async () => {
     const program = await buildProgram(args[0], args.slice(1));
     for (const command of listCommands(program)) {
       if (!hasAction(command)) continue;
-      command.action(() =>
-        void (logged = command.opts().startupWarnings ?? [])
-      );
+      command.action(() => void (hasRun = true));
     }
     // Send no trace.
     return program.hook("preAction", (_, command) => {
@@ -162,17 +150,17 @@ async function parse(args: string[], env: Record<string, string>) {
       ...env,
     },
   });
-  assert.equal(code === 0, logged !== undefined, args.join(" "));
+  assert.equal(code === 0, hasRun, args.join(" "));
   assert.doesNotMatch(err, /bug in proglog/, args.join(" "));
-  const text = err + (logged ?? []).join("\n");
-  const outcome: Outcome = code !== 0 ? "refused" : text ? "warned" : "used";
-  return { outcome, text, parsed };
+  if (hasRun) assert.equal(err, "", args.join(" "));
+  const outcome: Outcome = hasRun ? "used" : "refused";
+  return { outcome, text: err, parsed };
 }
 
-/** A command line, its allowed outcomes, and the text that its message must have. */
+/** A command line, its outcome, and the text that its message must have. */
 type Case = [
   args: string[],
-  outcomes: Outcome[],
+  outcome: Outcome,
   text: string,
   env?: Record<string, string>,
 ];
@@ -186,9 +174,9 @@ function testEach(
     const cases = commands.flatMap((command) => [...generate(command)]);
     assert.notEqual(cases.length, 0);
     const failures: string[] = [];
-    for (const [args, outcomes, expected, env = {}] of cases) {
+    for (const [args, expectedOutcome, expected, env = {}] of cases) {
       const { outcome, text } = await parse(args, env);
-      if (outcomes.includes(outcome) && text.includes(expected)) continue;
+      if (outcome === expectedOutcome && text.includes(expected)) continue;
       failures.push(
         `${args.join(" ")} ${JSON.stringify(env)}: ${outcome}: ${text}`,
       );
@@ -207,7 +195,7 @@ function listValueOptions(command: Command): Option[] {
 testEach(
   "every command accepts valid input without a warning",
   function* (command) {
-    yield [toLine(command, []), ["used"], ""];
+    yield [toLine(command, []), "used", ""];
   },
 );
 
@@ -217,13 +205,13 @@ testEach(
     for (
       const { long } of listOptions(command).filter(({ required }) => required)
     ) {
-      yield [toLine(command, [long]), ["refused"], long];
+      yield [toLine(command, [long]), "refused", long];
     }
     const [first] = command.registeredArguments;
     if (first?.required) {
       yield [
         toLine(command, [], []),
-        ["refused"],
+        "refused",
         first.name(),
       ];
     }
@@ -234,7 +222,7 @@ testEach(
   "every command refuses a misspelled option and an extra argument",
   function* (command) {
     for (const { long } of listOptions(command)) {
-      yield [toLine(command, [`${long}x`]), ["refused"], `${long}x`];
+      yield [toLine(command, [`${long}x`]), "refused", `${long}x`];
     }
     const declared = command.registeredArguments;
     if (declared.at(-1)?.variadic) return;
@@ -242,7 +230,7 @@ testEach(
       ...declared.map((argument) => findSamples(argument)[0]),
       "extra",
     ];
-    yield [toLine(command, [], operands), ["refused"], "extra"];
+    yield [toLine(command, [], operands), "refused", "extra"];
   },
 );
 
@@ -253,93 +241,94 @@ testEach(
       if (TEXT_PLACEHOLDER.test(option.flags)) continue;
       yield [
         toLine(command, [`${option.long}=?!:x`]),
-        ["refused"],
+        "refused",
         option.long,
       ];
       if (isCommandLineOnly(option) || option.mandatory) continue;
       const name = toVariableName(option.name());
       // Without --check, `status` does not read the variables of the check.
       const mode = findOption(command, "check") ? ["--check"] : [];
-      yield [toLine(command, mode), ["refused"], name, { [name]: "?!:x" }];
+      yield [toLine(command, mode), "refused", name, { [name]: "?!:x" }];
     }
   },
 );
 
-testEach("every command reports an empty value", function* (command) {
+testEach("every command refuses an empty value", function* (command) {
   for (const { long } of listValueOptions(command)) {
-    if (MAY_BE_EMPTY.includes(long)) continue;
-    yield [toLine(command, [long, ""]), ["warned", "refused"], long];
+    yield [toLine(command, [long, ""]), "refused", long];
   }
   for (const argument of command.registeredArguments) {
-    if (["key", "value", "prefix"].includes(argument.name())) continue;
     const operands = command.registeredArguments.map((other) =>
       other === argument ? "" : findSamples(other)[0]
     );
-    const outcomes: Outcome[] = DELETING_VERB.test(commandPath(command))
-      ? ["refused"]
-      : ["warned", "refused"];
-    yield [toLine(command, [], operands), outcomes, argument.name()];
+    const line = toLine(command, [], operands);
+    if (commandPath(command) === "produce") yield [line, "used", ""];
+    else yield [line, "refused", argument.name()];
+  }
+  if (isClientCommand(command)) {
+    const env = { PROGLOG_ADDR: "" };
+    yield [toLine(command, []), "refused", "PROGLOG_ADDR is empty", env];
   }
 });
 
 testEach(
-  "every command that deletes refuses an empty target",
-  function* (command) {
-    if (!DELETING_VERB.test(commandPath(command))) return;
-    for (const { long, required } of command.options) {
-      if (required && TARGET_FLAG.test(long)) {
-        yield [
-          toLine(command, [long, ""]),
-          ["refused"],
-          long.slice(2),
-        ];
-      }
-    }
-    if (findOption(command, "addr") === undefined) return;
-    yield [toLine(command, []), ["refused"], "PROGLOG_ADDR is empty", {
-      PROGLOG_ADDR: "",
-    }];
-  },
-);
-
-testEach(
-  "every command warns about a value that a repeated option replaces",
+  "every command refuses two values of an option that is not a list",
   function* (command) {
     for (const option of listValueOptions(command)) {
       if (isRepeatable(option)) continue;
       const [first, second] = findSamples(option);
       const line = toLine(command, [option.long, first, option.long, second]);
-      yield [line, ["warned"], `${option.long} "${first}" is ignored`];
+      yield [line, "refused", `${option.long} "${first}" conflicts with`];
     }
   },
 );
 
 testEach(
-  "every command reports an option that takes the next flag as its value",
+  "every command refuses an option that takes the next flag as its value",
   function* (command) {
-    const flag =
-      (findOption(command, "dry-run") ?? findOption(command, "json") ??
-        command.options[0])?.long;
-    const outcomes: Outcome[] = DELETING_VERB.test(commandPath(command))
-      ? ["refused"]
-      : ["warned", "refused"];
+    const flag = (findOption(command, "json") ?? command.options[0])?.long;
     for (const { long } of listValueOptions(command)) {
-      yield [toLine(command, [long, flag]), outcomes, long];
+      yield [toLine(command, [long, flag]), "refused", long];
     }
   },
 );
+
+testEach(
+  "every command accepts the variables of Kubernetes and of other programs",
+  function* (command) {
+    yield [toLine(command, []), "used", "", {
+      PROGLOG_PORT: "tcp://10.0.0.1:8400",
+      PROGLOG_PORT_8400_TCP: "tcp://10.0.0.1:8400",
+      PROGLOG_PORT_8400_TCP_ADDR: "10.0.0.1",
+      PROGLOG_RPC_PORT: "tcp://10.0.0.2:8400",
+      PROGLOG_SERVICE_HOST: "10.0.0.1",
+      PROGLOG_SERVICE_PORT_RPC: "8400",
+      PROGLOG_RECORD_TOPIC: "orders",
+      PROGLOG_TOKEN: "secret",
+      PROGLOG_VERSION: "1",
+      ...!findOption(command, "fsync") && { PROGLOG_FSYNK: "never" },
+    }];
+  },
+);
+
+testEach("every command with --log also has --topic", function* (command) {
+  if (findOption(command, "log") === undefined) return;
+  yield [toLine(command, ["--topic", "a"]), "used", ""];
+});
 
 const CONFIGURABLE = collectOptionNames(PROGRAM);
 
 testEach(
-  "every command reports the variable of a command-line-only option",
+  "every command refuses the variable of a command-line-only option",
   function* (command) {
     for (const option of command.options) {
       if (CONFIGURABLE.has(option.name()) || option.mandatory) continue;
+      // The argument already names the topic.
+      if (command.registeredArguments[0]?.name() === "log") continue;
       const name = toVariableName(option.name());
       yield [
         toLine(command, []),
-        ["warned", "refused"],
+        "refused",
         `${name} has no effect`,
         { [name]: "1" },
       ];
@@ -348,7 +337,7 @@ testEach(
 );
 
 testEach(
-  "every command warns about options that have no effect in combination",
+  "every command refuses options that have no effect in combination",
   function* (command) {
     for (
       const { command: path = "servers", options, when, others }
@@ -366,10 +355,10 @@ testEach(
           command,
           isConflict ? alone : [...alone, ...other],
         );
-        const warned = [["warned"], `--${name} has no effect ${when}`];
-        const used = [["used"], ""];
-        yield [combined, ...when === "with" ? warned : used, env];
-        yield [toLine(command, alone), ...when === "with" ? used : warned];
+        const refused = ["refused", `--${name} has no effect ${when}`];
+        const used = ["used", ""];
+        yield [combined, ...when === "with" ? refused : used, env];
+        yield [toLine(command, alone), ...when === "with" ? used : refused];
       }
     }
   },
@@ -381,22 +370,22 @@ testEach(
     const path = commandPath(group).split(" ");
     for (const child of visibleCommands(group)) {
       const advice = `Did you mean \`proglog ${commandPath(child)}\`?`;
-      yield [[...path, `${child.name()}x`], ["warned", "refused"], advice];
+      yield [[...path, `${child.name()}x`], "refused", advice];
     }
     yield [
       [...path, "frobnicate", "x"],
-      ["refused"],
+      "refused",
       "unknown command 'frobnicate'. The commands are",
     ];
   },
   COMMANDS.filter((command) => command.commands.length > 0),
 );
 
-Deno.test("the tables of option effects name existing commands and options", () => {
+Deno.test("INEFFECTIVE_RULES names existing commands and options", () => {
   const rows = INEFFECTIVE_RULES.map((
     { command = "servers", options, others },
   ) => [command, [...options, ...others]]);
-  for (const [path, names] of [...rows, ...DESTRUCTIVE_OPTIONS]) {
+  for (const [path, names] of rows) {
     const command = LEAVES.find((leaf) => commandPath(leaf) === path);
     assert.ok(command, path);
     for (const name of names) {
@@ -425,18 +414,14 @@ Deno.test("trim refuses an empty address in a variable or in the config file", a
   }
 });
 
-Deno.test("only a command that deletes refuses a context with an empty address", async () => {
+Deno.test("a command refuses a context with an empty address", async () => {
   const file = Deno.makeTempFileSync({ suffix: ".yaml" });
   const flags = ["--config-file", file, "--context", "a"];
   try {
     for (const addr of ["", '""', "[]"]) {
       Deno.writeTextFileSync(file, `contexts: { a: { addr: ${addr} } }`);
-      const trim = await parse(["trim", "--before", "1", ...flags], {
-        PROGLOG_ADDR: "",
-      });
-      assert.equal(trim.outcome, "refused");
       const consume = await parse(["consume", ...flags], { PROGLOG_ADDR: "" });
-      assert.equal(consume.outcome, "warned");
+      assert.equal(consume.outcome, "refused");
       assert.match(consume.text, /has an empty address/);
     }
   } finally {

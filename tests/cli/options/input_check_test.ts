@@ -1,4 +1,4 @@
-/** Tests the effect of misread input on a cluster, and the text of the warnings. */
+/** Tests the effect of misread input on a cluster, and the text of the refusals. */
 import assert from "node:assert/strict";
 import { TestCluster } from "../support/cluster.ts";
 import { proglog } from "../support/proglog.ts";
@@ -8,7 +8,7 @@ type Row = [line: string, message: RegExp, env?: Record<string, string>];
 const toArgs = (line: string): string[] =>
   line.split(" ").map((word) => word === "''" ? "" : word);
 
-Deno.test("InputCheck refuses to delete from a log or a cluster that was not named", async () => {
+Deno.test("InputCheck refuses a log or a cluster that was not named", async () => {
   await using cluster = await TestCluster.start();
   await cluster.client.produce(["keep"]);
   Deno.writeTextFileSync(
@@ -41,7 +41,7 @@ Deno.test("InputCheck refuses to delete from a log or a cluster that was not nam
     assert.match(err, message);
   }
   assert.deepEqual(await cluster.values("default"), ["keep"]);
-  const named = toArgs("trim --before 1 --log default --context here");
+  const named = toArgs("trim --before 1 --log default --context here --yes");
   assert.partialDeepStrictEqual(await cluster.run(named, { PROGLOG_LOG: "" }), {
     code: 0,
     err: "",
@@ -49,51 +49,81 @@ Deno.test("InputCheck refuses to delete from a log or a cluster that was not nam
   assert.deepEqual(await cluster.values("default"), []);
 });
 
-Deno.test("InputCheck warns about other misread input, which keeps its meaning", async () => {
+Deno.test("InputCheck refuses input that a command would not apply", async () => {
   await using cluster = await TestCluster.start();
-  const rows: Row[] = [
+  const refused: Row[] = [
     ["produce a --log ''", /--log is empty/],
-    ["produce b --key --json", /--key takes the flag --json/],
+    ["produce a --key ''", /--key is empty/],
+    ["produce a --key --json", /--key takes the flag --json/],
+    ["produce a --log b --log default", /--log "b" conflicts with/],
+    ["produce a", /PROGLOG_TOPIC has no effect/, { PROGLOG_TOPIC: "b" }],
+    ["produce a", /did you mean PROGLOG_DELAY\?/, { PROGLOG_DELAI: "1h" }],
+    ["produce a:1 --key-separator :", /--key-separator has no effect/],
+    ["produce a --as alice", /--as has no effect with --insecure/],
+    ["produce a", /PROGLOG_AUTH_TOKEN is empty/, {
+      PROGLOG_INSECURE: "false",
+      PROGLOG_AUTH_TOKEN: "",
+    }],
+    ["consume --topic a --topic b", /--topic "a" conflicts with --topic "b"/],
+    ["logs create a --compact --no-compact", /--compact conflicts with/],
+    ["logs set a --label k=1 --label j=1 --label k=2", /"k=1" conflicts/],
+    ["topics ls", /"ls" looks like a command.* `proglog topics list`\?/],
+    ["topics --json list", /Put the command before the options/],
+  ];
+  for (const [line, message, env] of refused) {
+    const { code, err } = await cluster.run(toArgs(line), env);
+    assert.equal(code, 2, `${line}: ${err}`);
+    assert.match(err, message, line);
+  }
+  const applied: Row[] = [
     ["produce c --key=--json", /^$/],
-    ["produce d --log other --log default", /--log "other" is ignored/],
-    ["produce e:1 --key-separator :", /--key-separator has no effect/],
+    ["produce d --log default --log default", /^$/],
+    ["produce e --log default", /^$/, { PROGLOG_TOPIC: "b" }],
+    ["produce f --header a=1 --header a=2", /^$/, { PROGLOG_TIMEOUT: "" }],
     ["produce ''", /^$/],
     ["produce -- --log", /^$/],
-    ['produce {"value":"f"} --json-input --header a=1', /--header replaces/],
     ["produce x -v", /produce did not run/],
-    ["trim --before 1 --log '' --dry-run", /--log is empty/],
-    ["trim --before 1 --dry-run", /PROGLOG_LOG is empty/, { PROGLOG_LOG: "" }],
-    ["logs create a --compact --no-compact", /--compact is ignored/],
-    [
-      "logs set a --label k=1 --label j=1 --label k=2",
-      /^[^\n]*"k=1" is ignored.*\n$/,
-    ],
-    ["topics ls", /"ls" is read as the prefix .* `proglog topics list`\?/],
-    ["topics --json list", /Put the command before the options/],
     ["topics list ls", /^$/],
     ["topics orders", /^$/],
     ["storage set --archive-keep 0 --yes", /^$/],
   ];
-  for (const [line, message, env] of rows) {
+  for (const [line, message, env] of applied) {
     const { code, err } = await cluster.run(toArgs(line), env);
     assert.equal(code, 0, `${line}: ${err}`);
     assert.match(err, message, line);
   }
-  assert.deepEqual(await cluster.values("default"), [
-    "a",
-    "b",
-    "c",
-    "d",
-    "e:1",
-    "",
-    "--log",
-    "f",
-  ]);
+  assert.deepEqual(
+    await cluster.values("default"),
+    ["c", "d", "e", "f", "", "--log"],
+  );
   const { err } = await proglog(
     toArgs(`produce --key-separator : --insecure --addr ${cluster.address}`),
     { input: "k:1\n\nno key\n" },
   );
   assert.match(err, /^proglog: line 2 lacks the key separator ":".*\n$/);
+});
+
+Deno.test("produce refuses the name of a topic as its first value", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("orders");
+  for (const line of ["produce orders hello", "produce orders"]) {
+    const { code, err } = await cluster.run(toArgs(line));
+    assert.equal(code, 1, line);
+    assert.match(err, /use --topic orders/);
+  }
+  for (const line of ["produce zero orders", "produce -t default orders"]) {
+    assert.equal((await cluster.run(toArgs(line))).code, 0, line);
+  }
+  const values = await cluster.values("default");
+  assert.deepEqual(values, ["zero", "orders", "orders"]);
+});
+
+Deno.test("produce --header adds to the headers of a JSON record", async () => {
+  await using cluster = await TestCluster.start();
+  const input = '{"value":"v","headers":{"a":"old","b":"kept"}}';
+  await cluster.run(toArgs("produce --json-input --header a=new"), {}, input);
+  const { out } = await cluster.run(["consume", "--format", "%h"]);
+  assert.equal(out, "b=kept,a=new");
 });
 
 Deno.test("a usage error says what was probably meant", async () => {

@@ -232,20 +232,18 @@ export class AgentProcess {
     const { namespace, env, program } = options;
     const rpcPort = options.rpcPort ?? await freePort();
     const gossipPort = options.gossipPort ?? await freePort();
-    const child = workspace.spawn([
-      "agent",
-      "--node-name",
-      name,
-      "--data-dir",
-      options.dataDirectory ?? workspace.path(name),
-      "--bind-addr",
-      `${host}:${gossipPort}`,
-      "--rpc-port",
-      `${rpcPort}`,
-      "--http-addr",
-      "127.0.0.1:0",
-      ...options.args ?? [],
-    ], {
+    const { args = [] } = options;
+    const given = args.map((word) => word.split("=")[0]);
+    // --rpc-addr includes a port.
+    if (given.includes("--rpc-addr")) given.push("--rpc-port");
+    const defaults = Object.entries({
+      "--node-name": name,
+      "--data-dir": options.dataDirectory ?? workspace.path(name),
+      "--bind-addr": `${host}:${gossipPort}`,
+      "--rpc-port": `${rpcPort}`,
+      "--http-addr": "127.0.0.1:0",
+    }).filter(([flag]) => !given.includes(flag));
+    const child = workspace.spawn(["agent", ...defaults.flat(), ...args], {
       ...(namespace === undefined ? {} : { namespace }),
       ...(env === undefined ? {} : { env }),
       ...(program === undefined ? {} : { program }),

@@ -90,20 +90,6 @@ Deno.test("produce counts blank JSON lines in its line numbers", () =>
     assert.match(err, /lines 1 to 4 are in the topic\. Resume at line 5/);
   }));
 
-Deno.test("produce warns once if a flag replaces a field of its JSON input", () =>
-  withAddress(async (flags) => {
-    const produce = (flag: string, input: string) =>
-      proglog(["produce", "--json-input", flag, ...flags], { input });
-    const keyed = '{"key":"a","value":"1"}\n'.repeat(2);
-    const labeled = '{"value":"1","headers":[{"name":"a","value":"b"}]}';
-    assert.equal(
-      (await produce("--key=x", keyed)).err,
-      'proglog: --key replaces the field "key" of each record\n',
-    );
-    assert.match((await produce("--header=x=y", labeled)).err, /"headers"/);
-    assert.equal((await produce("--key=x", labeled)).err, "");
-  }));
-
 Deno.test("consume keeps a U+FEFF at the start of a header", () =>
   withAddress(async (flags) => {
     const headers = [{ name: "\ufeffname", value: "\ufeffvalue" }];

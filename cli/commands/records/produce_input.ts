@@ -1,0 +1,54 @@
+/** Refuses the input that `proglog produce` would drop or misread. */
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { isLogName } from "../../../core/names.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import type { AnyCommand } from "../../options/commander.ts";
+
+/** The options that apply only to lines, by attribute name. */
+const LINE_OPTIONS = ["keySeparator", "delimiter"];
+
+/** Exits with a usage error if a flag for lines is set, but no lines are read. */
+export function checkLineOptions(command: AnyCommand): void {
+  const source = command.args.length > 0
+    ? "arguments"
+    : command.getOptionValue("tombstone")
+    ? "--tombstone"
+    : command.getOptionValue("file") && "--file";
+  if (!source) return;
+  for (const option of command.options) {
+    const key = option.attributeName();
+    const isFlag = command.getOptionValueSource(key) === "cli";
+    if (!isFlag || !LINE_OPTIONS.includes(key)) continue;
+    command.error(
+      `${option.long} has no effect with ${source}: it splits the lines of stdin or --follow`,
+    );
+  }
+}
+
+/**
+ * Guards against `proglog produce orders hello`, which would append both words to the
+ * default topic. Throws `invalid_argument` if nothing selects a topic and the first
+ * argument names one.
+ */
+export async function checkFirstValueIsNoTopic(
+  { topics }: Pick<ProglogClient, "topics">,
+  command: AnyCommand,
+): Promise<void> {
+  const [name] = command.args;
+  const hasTarget = command.getOptionValue("topic") !== undefined ||
+    command.getOptionValueSource("log") !== "default";
+  if (hasTarget || name === undefined || !isLogName(name)) return;
+  try {
+    await topics.describe(name);
+  } catch (error) {
+    const isNoTarget = isProglogError(error, "not_found") ||
+      isProglogError(error, "permission_denied") ||
+      isProglogError(error, "invalid_argument");
+    if (isNoTarget) return;
+    throw error;
+  }
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot append "${name}" as a record: it names a topic. To append to that topic, use --topic ${name}; to append the word itself, add --topic default`,
+  );
+}

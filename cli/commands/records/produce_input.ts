@@ -2,18 +2,26 @@
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
-import type { AnyCommand } from "../../options/commander.ts";
+import { type CommandWith, optionSource } from "../../options/commander.ts";
+
+type ProduceCommand = CommandWith<{
+  log: string;
+  topic?: string | undefined;
+  file?: string[] | undefined;
+  tombstone?: boolean | undefined;
+}>;
 
 /** The options that apply only to lines, by attribute name. */
 const LINE_OPTIONS = ["keySeparator", "delimiter"];
 
 /** Exits with a usage error if a flag for lines is set, but no lines are read. */
-export function checkLineOptions(command: AnyCommand): void {
+export function checkLineOptions(command: ProduceCommand): void {
+  const { tombstone, file } = command.opts();
   const source = command.args.length > 0
     ? "arguments"
-    : command.getOptionValue("tombstone")
+    : tombstone
     ? "--tombstone"
-    : command.getOptionValue("file") && "--file";
+    : file && "--file";
   if (!source) return;
   for (const option of command.options) {
     const key = option.attributeName();
@@ -32,11 +40,11 @@ export function checkLineOptions(command: AnyCommand): void {
  */
 export async function checkFirstValueIsNoTopic(
   { topics }: Pick<ProglogClient, "topics">,
-  command: AnyCommand,
+  command: ProduceCommand,
 ): Promise<void> {
   const [name] = command.args;
-  const hasTarget = command.getOptionValue("topic") !== undefined ||
-    command.getOptionValueSource("log") !== "default";
+  const hasTarget = command.opts().topic !== undefined ||
+    optionSource(command, "log") !== "default";
   if (hasTarget || name === undefined || !isLogName(name)) return;
   try {
     await topics.describe(name);

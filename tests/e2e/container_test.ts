@@ -235,7 +235,7 @@ async function confluentService(createProject): Promise<void> {
       PROGLOG_CONSOLE_ADDR: ":8500",
       KAFKA_OPTS: "-Dpassword=secret",
     },
-    volumes: ["data:/var/lib/kafka/data", "init:/docker-entrypoint-initdb.d"],
+    volumes: ["data:/var/lib/kafka/data"],
     healthcheck: {
       test: [
         "CMD-SHELL",
@@ -250,12 +250,9 @@ async function confluentService(createProject): Promise<void> {
   Deno.writeTextFileSync(`${volume}/meta.properties`, "node.id=1\n");
   Deno.chownSync(volume, 1000, 0);
   Deno.chmodSync(volume, 0o770);
-  Deno.mkdirSync(compose.volume("init"));
-  Deno.writeTextFileSync(`${compose.volume("init")}/topics.sh`, "");
   const container = await compose.start("kafka");
   await compose.untilHealthy("kafka");
-  assert.match(container.text, /ignoring Kafka variables names=KAFKA_OPTS\n/);
-  assert.match(container.text, /scripts in \S+initdb.d do not run/);
+  assert.match(container.text, /not needed here names=KAFKA_OPTS\n/);
   assert.match(container.text, /MESSAGE_MAX_BYTES applies only in part/);
   assert.doesNotMatch(container.text, /secret/);
   assert.match(container.text, /neither serves nor changes Kafka's data/);

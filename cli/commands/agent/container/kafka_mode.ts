@@ -44,8 +44,8 @@ const READY_MESSAGE =
   "serving in place of Kafka ([KafkaServer id=1] started; Kafka Server started; Transitioning from RECOVERY to RUNNING)";
 /** The directory of the scripts that Bitnami's image runs before its broker starts. */
 const INIT_DIRECTORY = "/docker-entrypoint-initdb.d";
-const INIT_WARNING =
-  `the scripts in ${INIT_DIRECTORY} do not run: declare topics with KAFKA_CREATE_TOPICS, or run the scripts from \`command:\``;
+const INIT_REFUSAL =
+  `The scripts in ${INIT_DIRECTORY} would not run: remove that mount, and declare topics with KAFKA_CREATE_TOPICS or run the scripts from \`command:\``;
 const LOOPBACK_WARNING =
   "no variable declares a listener, so Kafka clients can connect only from inside this container: to serve anyone who reaches it, without TLS or a login, set KAFKA_LISTENERS=PLAINTEXT://:9092 and KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092, or with the name of this service for other containers";
 
@@ -64,7 +64,10 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
   const file = path ? readPropertiesFile(path) : undefined;
   const translation = translateKafkaVariables(environment, node, file);
   if (translation === undefined) return undefined;
-  const { settings, ignored, logDirectories, createsTopics } = translation;
+  if (!isEmpty(INIT_DIRECTORY)) {
+    throw new ProglogError("invalid_argument", INIT_REFUSAL);
+  }
+  const { settings, unneeded, logDirectories, createsTopics } = translation;
   // The advertised addresses belong to the listeners of the same source.
   const hasListeners = optionSource(command, "kafkaAddr") !== "default";
   for (const [name, setting] of Object.entries(settings)) {
@@ -84,8 +87,9 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
   }
   if (translation.isLoopbackOnly) logger.warn(LOOPBACK_WARNING);
   else if (!hasListeners) warnOfListeners(settings["kafka-addr"]!, logger);
-  if (ignored.length > 0) {
-    logger.warn("ignoring Kafka variables", { names: ignored.join(", ") });
+  if (unneeded.length > 0) {
+    const names = unneeded.join(", ");
+    logger.info("these Kafka variables are not needed here", { names });
   }
   const recordLimit = settings["record-bytes-max"];
   if (recordLimit && Number(recordLimit.text) > PROPOSAL_BYTES_MAX) {
@@ -93,7 +97,6 @@ export async function applyKafkaMode(command: AgentCommand, logger: Logger) {
       `${recordLimit.origin} applies only in part: a batch can have at most ${PROPOSAL_BYTES_MAX} bytes`,
     );
   }
-  if (!isEmpty(INIT_DIRECTORY)) logger.warn(INIT_WARNING);
   if (values.dataDir === IMAGE_DATA_DIRECTORY) {
     const mountInfo = readFileSync("/proc/self/mountinfo", "utf8");
     const volume = chooseVolume(logDirectories, mountInfo, existsSync);

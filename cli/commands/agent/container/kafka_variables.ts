@@ -8,6 +8,7 @@ import { quoteName } from "../../../../core/names.ts";
 import type { DeclaredTopic } from "../../../../net/agent/agent_config.ts";
 import { isKubernetesServiceVariable } from "../../../options/environment.ts";
 import type { Fallback } from "../../../options/settings.ts";
+import { FIXED_SETTINGS, isUnlimited } from "./fixed_settings.ts";
 
 /** Settings of an agent, by the name of their option. */
 type Settings = Record<string, Fallback>;
@@ -64,8 +65,8 @@ export interface Translation {
   readonly isLoopbackOnly: boolean;
   /** Whether a server that may also serve other brokers coordinates this one. */
   readonly hasExternalController: boolean;
-  /** The names of the variables and properties that have no effect. */
-  readonly ignored: readonly string[];
+  /** The names of the variables and properties that change no result for clients. */
+  readonly unneeded: readonly string[];
 }
 
 /** A variable or a property. Its origin is its name, and for a property also the file. */
@@ -77,7 +78,7 @@ interface Variable extends Fallback {
 class Variables extends Map<string, Variable> {
   readonly used = new Set<string>();
 
-  /** Returns the elements of a variable, which then no longer counts as ignored. */
+  /** Returns the elements of a variable, which then no longer counts as unneeded. */
   use(key: string): string[] {
     this.used.add(key);
     return this.get(key)?.text.split(/\s*,\s*/).filter(Boolean) ?? [];
@@ -111,7 +112,7 @@ export function translateKafkaVariables(
   addDefaultListeners(variables);
   let isLoopbackOnly = false;
   if (!variables.has(variables.listenersKey)) {
-    if (!node.isUnconfigured) return rejectUnservedTopics(variables);
+    if (!node.isUnconfigured) return rejectUnserved(variables);
     // Plaintext on the network is an explicit choice, and this is Bitnami's word for it.
     const name = "ALLOW_PLAINTEXT_LISTENER";
     isLoopbackOnly = !/^(true|yes)$/i.test(environment[name] ?? "");
@@ -123,15 +124,16 @@ export function translateKafkaVariables(
   checkSecurity(new Variables([...variables, ...fromFile]));
   const listeners = translateListeners(variables, node.hostName);
   if (node.isStandalone) checkSingleBroker(variables);
+  checkFixedSettings(variables);
   return {
     settings: { ...listeners, ...translateDefaults(variables) },
     topics: parseTopics(variables),
-    createsTopics: !variables.use("AUTO_CREATE_TOPICS_ENABLE").some(isOff),
+    createsTopics: readSwitch(variables, "AUTO_CREATE_TOPICS_ENABLE") ?? true,
     logDirectories: [...variables.use("LOG_DIRS"), ...variables.use("LOG_DIR")],
     isLoopbackOnly,
     hasExternalController: variables.has("ZOOKEEPER_CONNECT") ||
       variables.get("PROCESS_ROLES")?.text === "broker",
-    ignored: [...variables].filter(([key]) => !variables.used.has(key))
+    unneeded: [...variables].filter(([key]) => !variables.used.has(key))
       .map(([, { name }]) => name).sort(),
   };
 }
@@ -161,13 +163,38 @@ function readProperties({ path, properties }: PropertiesFile): Variables {
   return variables;
 }
 
-/** Throws if topics are declared for a node that has no listener. */
-function rejectUnservedTopics(variables: Variables): undefined {
-  if (!variables.has("CREATE_TOPICS")) return;
-  variables.reject(
+/** Throws if a node that has no listener would not apply a variable. */
+function rejectUnserved(variables: Variables): undefined {
+  checkFixedSettings(variables);
+  const key = [
     "CREATE_TOPICS",
-    "needs a listener: set KAFKA_LISTENERS, or remove it and use `proglog topics create`",
+    "AUTO_CREATE_TOPICS_ENABLE",
+    ...NUMERIC_KEYS.map(([key]) => key),
+  ].find((key) => variables.has(key));
+  if (key === undefined) return;
+  variables.reject(
+    key,
+    "needs a listener: set KAFKA_LISTENERS, or remove it and use proglog's own options and commands",
   );
+}
+
+/** Throws if a variable asks for a result that the node would not give. */
+function checkFixedSettings(variables: Variables): void {
+  for (const [key, { isMet, remedy }] of Object.entries(FIXED_SETTINGS)) {
+    if (!variables.has(key) || isMet(variables.use(key).join())) continue;
+    variables.reject(
+      key,
+      `asks for a behavior that this node does not offer as a default: remove it, and ${remedy}`,
+    );
+  }
+}
+
+/** Returns the value of a switch. Throws if it is neither on nor off. */
+function readSwitch(variables: Variables, key: string): boolean | undefined {
+  if (!variables.has(key)) return undefined;
+  const text = variables.use(key).join().replace(/^(["'])(.*)\1$/, "$2");
+  if (/^(true|yes)$/i.test(text)) return true;
+  return isOff(text) ? false : variables.reject(key, "must be true or false");
 }
 
 /** Throws if a listener or a variable asks for security. */
@@ -230,7 +257,11 @@ function addDefaultListeners(variables: Variables): void {
   const host = variables.get("ADVERTISED_HOST_NAME");
   if (host !== undefined && !variables.has("ADVERTISED_LISTENERS")) {
     const [name] = variables.use("ADVERTISED_HOST_NAME");
-    const [port = "9092"] = variables.use("ADVERTISED_PORT");
+    const [ownPort = "9092"] = variables.use("PORT");
+    const [port = ownPort] = variables.use("ADVERTISED_PORT");
+    if (!variables.has("LISTENERS")) {
+      variables.set("LISTENERS", { ...host, text: `PLAINTEXT://:${ownPort}` });
+    }
     const text = `PLAINTEXT://${name}:${port}`;
     variables.set("ADVERTISED_LISTENERS", { ...host, text });
   }
@@ -350,17 +381,19 @@ function listClusterKeys(variables: Variables): string[] {
 
 function translateDefaults(variables: Variables): Settings {
   const settings: Settings = {};
-  // With this policy, Kafka applies no retention by default.
-  const isCompacted = variables.get("LOG_CLEANUP_POLICY")?.text === "compact";
+  const rack = variables.get("BROKER_RACK");
+  if (rack !== undefined) {
+    const text = variables.use("BROKER_RACK").join();
+    settings["kafka-rack"] = { text, origin: rack.origin };
+  }
   for (const [key, option, unit] of NUMERIC_KEYS) {
     const isRetention = option.startsWith("retention");
     const origin = variables.get(key)?.origin;
-    if (!origin || option in settings || (isRetention && isCompacted)) continue;
+    if (!origin || option in settings) continue;
     const text = variables.use(key).join();
     if (!/^-?\d+$/.test(text)) variables.reject(key, "is not an integer");
-    // No duration or size of 16 digits is meant as a limit.
-    const isUnlimited = isRetention && /^-|\d{16}/.test(text);
-    settings[option] = { text: isUnlimited ? "none" : text + unit, origin };
+    const isNone = isRetention && (text.startsWith("-") || isUnlimited(text));
+    settings[option] = { text: isNone ? "none" : text + unit, origin };
   }
   const record = settings["record-bytes-max"];
   const messageBytes = Number(record?.text) + limits.RECORD_FRAMING_BYTES;

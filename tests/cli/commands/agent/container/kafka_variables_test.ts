@@ -130,7 +130,7 @@ Deno.test("translateKafkaVariables() needs a listener variable", () => {
     `PORT=tcp://10.0.0.1:9092 SERVICE_HOST=10.0.0.1 SERVICE_PORT_SSL=9093
     SSL_PORT=tcp://10.0.0.2:9093 PORT_9092_TCP_ADDR=10.0.0.1`;
   assert.equal(translate(`${injected} SASL_PASSWORD=x LISTENERS=`), undefined);
-  assert.deepEqual(translate(`${injected} ${PLAIN}`).ignored, []);
+  assert.deepEqual(translate(`${injected} ${PLAIN}`).unneeded, []);
 });
 
 Deno.test("translateKafkaVariables() translates the defaults of a broker", () => {
@@ -143,7 +143,11 @@ Deno.test("translateKafkaVariables() translates the defaults of a broker", () =>
       ["LOG_RETENTION_HOURS=1 LOG_RETENTION_MS=-1", "retention-age,none"],
       ["LOG_RETENTION_MS=9223372036854775807", "retention-age,none"],
       ["LOG_RETENTION_BYTES=1000", "retention-bytes,1000"],
-      ["LOG_RETENTION_HOURS=1 LOG_CLEANUP_POLICY=compact", ""],
+      ["LOG_RETENTION_HOURS=1 LOG_CLEANUP_POLICY=delete", "retention-age,1h"],
+      ["BROKER_RACK=a", "kafka-rack,a"],
+      ["DELETE_TOPIC_ENABLE=true GROUP_SHARE_DELIVERY_COUNT_LIMIT=5", ""],
+      ["HEAP_OPTS=-Xmx1G NUM_IO_THREADS=8 COMPRESSION_TYPE=lz4", ""],
+      ["LOG_MESSAGE_TIMESTAMP_AFTER_MAX_MS=9223372036854775807", ""],
       ["MESSAGE_MAX_BYTES=2000000", "record-bytes-max,2000000"],
       [
         "TRANSACTION_MAX_TIMEOUT_MS=7200000",
@@ -173,13 +177,20 @@ Deno.test("translateKafkaVariables() keeps Bitnami's port if only the advertised
   );
 });
 
+Deno.test("translateKafkaVariables() applies the port beside an advertised host name", () => {
+  assert.deepEqual(translate("ADVERTISED_HOST_NAME=a PORT=9094").settings, {
+    "kafka-addr": "PLAINTEXT=plaintext://0.0.0.0:9094",
+    "advertise-kafka-addr": "PLAINTEXT=a:9094",
+  });
+});
+
 Deno.test("translateKafkaVariables() accepts security settings that protect no client", () => {
-  const { ignored } = translate(
+  const { unneeded } = translate(
     `${PLAIN},CONTROLLER://:9093 ZOOKEEPER_SASL_ENABLED=true
     LISTENER_SECURITY_PROTOCOL_MAP=SSL:SSL,PLAINTEXT:PLAINTEXT,CONTROLLER:SSL
     SSL_CLIENT_AUTH=none SSL_ENDPOINT_IDENTIFICATION_ALGORITHM=`,
   );
-  assert.deepEqual(ignored, [
+  assert.deepEqual(unneeded, [
     "KAFKA_SSL_CLIENT_AUTH",
     "KAFKA_ZOOKEEPER_SASL_ENABLED",
   ]);
@@ -219,6 +230,16 @@ Deno.test("translateKafkaVariables() rejects the last variable of each case, wit
       "LISTENERS=secret:9092",
       "LISTENERS=PLAINTEXT://${secret}:9092",
     ],
+    "asks for a behavior": [
+      `${PLAIN} LOG_CLEANUP_POLICY=compact`,
+      `${PLAIN} CFG_LOG_CLEANUP_POLICY=delete,compact`,
+      `${PLAIN} LOG_MESSAGE_TIMESTAMP_TYPE=LogAppendTime`,
+      `${PLAIN} LOG_CLEANER_MIN_COMPACTION_LAG_MS=60000`,
+      `${PLAIN} DELETE_TOPIC_ENABLE=false`,
+      `${PLAIN} GROUP_SHARE_DELIVERY_COUNT_LIMIT=2`,
+    ],
+    "needs a listener": ["LOG_RETENTION_HOURS=1"],
+    "must be true or false": [`${PLAIN} AUTO_CREATE_TOPICS_ENABLE=0`],
     "is not an integer": [`${PLAIN} NUM_PARTITIONS=secret`],
   };
   for (const [reason, all] of Object.entries(cases)) {
@@ -335,7 +356,7 @@ Deno.test("translateKafkaVariables() accepts only a built-in authorizer that all
     "AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
   const allow = "ALLOW_EVERYONE_IF_NO_ACL_FOUND";
   assert.deepEqual(
-    translate(`${PLAIN} ${standard} ${allow}=true SUPER_USERS=User:a`).ignored,
+    translate(`${PLAIN} ${standard} ${allow}=true SUPER_USERS=User:a`).unneeded,
     [],
   );
   for (
@@ -356,14 +377,14 @@ Deno.test("translateKafkaVariables() reads server.properties, and lets variables
     "num.io.threads": "8",
     "ssl.keystore.location": "",
   };
-  const { settings, ignored } = translate("NUM_PARTITIONS=5", { file });
+  const { settings, unneeded } = translate("NUM_PARTITIONS=5", { file });
   assert.deepEqual(settings, {
     "kafka-addr": "PLAINTEXT=plaintext://0.0.0.0:9092",
     "advertise-kafka-addr": "PLAINTEXT=c0ffee:9092",
     "kafka-partitions": "5",
     "retention-age": "2h",
   });
-  assert.deepEqual(ignored, ["num.io.threads"]);
+  assert.deepEqual(unneeded, ["num.io.threads"]);
 });
 
 Deno.test("translateKafkaVariables() rejects the security of server.properties even if a variable overrides it", () => {

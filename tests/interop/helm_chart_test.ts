@@ -584,7 +584,7 @@ testWith(
   "the chart keeps names and tags that look like numbers or booleans",
   async () => {
     const values = {
-      image: { tag: 20270109 },
+      image: { tag: "20270109" },
       tls: { secretName: "2027" },
       console: { enabled: true },
     };
@@ -597,10 +597,6 @@ testWith(
     assert.doesNotMatch(text, /name: 2027$/im);
     const dotted = await helm(["template", "log.prod", CHART]);
     assert.match(dotted, /^ {2}serviceName: log-prod-proglog-headless$/m);
-    await assert.rejects(
-      render({ image: { tag: 1234567890123456789e3 } }),
-      /put image.tag in quotes/,
-    );
   },
 );
 
@@ -609,17 +605,13 @@ testWith(
   "the chart renders values of another type as it renders those of the right type",
   async () => {
     const fill = (convert: (value: unknown) => unknown) => {
-      const map = {
-        port: convert(8402),
-        on: convert(true),
-        n: convert(1234567),
-      };
+      const map = { on: convert(true) };
       const pod = { podLabels: map, podAnnotations: map, nodeSelector: map };
       const annotated = { annotations: map };
       const external = { enabled: true, host: "$(POD_NAME).example.net" };
       return {
         ...pod,
-        extraArgs: ["--scrub-rate", convert(2000000)],
+        extraArgs: ["--kafka-rack", convert(true)],
         extraEnv: [{ name: "A", value: convert(false) }],
         service: annotated,
         serviceAccount: annotated,
@@ -676,27 +668,50 @@ testWith(
 
 testWith(
   helmProgram(),
-  "the chart's notes warn about unknown values and a tag that is a number",
+  "the chart refuses values that it would not apply",
   async () => {
-    const listWarnings = async (values: Values) => {
-      const args = ["install", RELEASE.name, CHART, "--dry-run=client"];
-      return (await helm(args, { values })).match(/^Warning: .*/gm) ?? [];
-    };
-    assert.deepEqual(await listWarnings({ global: { a: 1 } }), []);
-    const { sections } = readDefaults();
-    const values = { image: { tag: 1.1 } };
-    for (const section of sections) {
-      const parent = section.reduce((map, key) => map[key] ??= {}, values);
-      parent.typo = 1;
+    const accepted = { global: { a: 1 }, enabled: true, "x-anchors": { a: 1 } };
+    assert.deepEqual(await render(accepted), await render());
+    for (const section of readDefaults().sections) {
+      const values = section.reduceRight(
+        (inner, key) => ({ [key]: inner }),
+        { typo: 1 },
+      );
+      const path = [...section, "typo"].join(".");
+      await assert.rejects(render(values), new RegExp(` ${path} is not a`));
     }
-    const expected = sections.map((section) =>
-      `Warning: ${
-        [...section, "typo"].join(".")
-      } is not a value of this chart, and has no effect.`
+    const cases: [Values, RegExp][] = [
+      [{ image: { tag: 1.1 } }, /image.tag has the number 1.1/],
+      [{ podLabels: { version: 1 } }, /podLabels.version has the number 1/],
+      [{ extraEnv: [{ name: "A", value: 83 }] }, /A in extraEnv has the/],
+      [{ image: "proglog:1.0" }, /image must be a map/],
+      [{ enabled: false }, /enabled=false has no effect/],
+      [{ config: { "rpc-port": 1 } }, /config.rpc-port has no effect/],
+      [{ extraEnv: [{ name: "PROGLOG_JOIN", value: "a" }] }, /passes --join/],
+      [{ tls: { dnsNames: ["a"] } }, /tls.dnsNames has no effect/],
+      [{ gossip: { secretName: "a" } }, /gossip.secretName has no effect/],
+      [
+        { console: { enabled: true, tls: { dnsNames: ["a"] } } },
+        /console.tls.dnsNames has no effect/,
+      ],
+    ];
+    for (const [values, message] of cases) {
+      await assert.rejects(render(values), message);
+    }
+  },
+);
+
+testWith(
+  helmProgram(),
+  "a flag in extraArgs replaces the chart's own",
+  async () => {
+    const objects = await render({ extraArgs: ["--data-dir=/tmp/unused"] });
+    const { spec } = objects.find(({ kind }) => kind === "StatefulSet");
+    const { args } = spec.template.spec.containers[0];
+    assert.deepEqual(
+      args.filter((word: string) => word.startsWith("--data-dir")),
+      ["--data-dir=/tmp/unused"],
     );
-    const [first, ...others] = await listWarnings(values);
-    assert.match(first, /image.tag is the number 1.1/);
-    assert.deepEqual(others.sort(), expected.sort());
   },
 );
 

@@ -1,9 +1,10 @@
 # These keys are compatible with the original proglog chart: image, serfPort,
 # rpcPort, replicas, storage, service.lb. See docs/deployment.md.
+# The chart refuses unknown keys, except those that start with x-, which may hold anchors.
 
 image:
   repository: proglog
-  # Defaults to the chart's appVersion.
+  # Defaults to the chart's appVersion. Put a tag that looks like a number in quotes.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -30,6 +31,7 @@ featureLevelPin: null
 # With force-election-after: 10m, a blocked election needs no operator, but may
 # lose acknowledged records.
 config: {}
+# A flag here replaces the one that the chart passes.
 extraArgs: []
 extraEnv: []
 extraVolumes: []
@@ -47,7 +49,7 @@ tls:
       group: cert-manager.io
     duration: 2160h
     renewBefore: 720h
-  # Additional DNS names for the agents' certificates, such as a load balancer's.
+  # With cert-manager: additional DNS names for the agents' certificates.
   dnsNames: []
 # With cert-manager: a Secret with the file gossip.key. If empty, the chart generates
 # one and keeps it. That requires `helm install`: tools that only render templates

@@ -29,11 +29,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end -}}
 
 {{- define "proglog.image" -}}
-{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
-{{- if and (kindIs "float64" $tag) (ge $tag 9007199254740992.0) -}}
-{{- fail "The tag has too many digits for a number: put image.tag in quotes" -}}
-{{- end -}}
-{{ .Values.image.repository }}:{{ include "proglog.text" $tag }}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end -}}
 
 {{- define "proglog.gossipSecret" -}}

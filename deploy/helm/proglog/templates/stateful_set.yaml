@@ -1,5 +1,4 @@
 {{- include "proglog.normalize" . -}}
-{{- $domain := include "proglog.domain" . }}
 {{- $external := include "proglog.kafkaExternal" . | fromYaml }}
 {{- $name := include "proglog.fullname" . }}
 apiVersion: apps/v1
@@ -61,27 +60,7 @@ spec:
           image: {{ include "proglog.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
-            - agent
-            - --config-file=/etc/proglog/agent.yaml
-            - --data-dir=/var/lib/proglog/data
-            - --node-name=$(POD_NAME)
-            # "[::]" also accepts IPv4, and brackets may enclose either kind of address.
-            - --bind-addr=[::]:{{ .Values.serfPort }}
-            - --rpc-port={{ .Values.rpcPort }}
-            - --http-addr=[::]:{{ .Values.httpPort }}
-            - --advertise-addr=[$(POD_IP)]:{{ .Values.serfPort }}
-            # Advertise a DNS name that the certificates cover, because pod IPs change.
-            - --advertise-rpc-addr=$(POD_NAME).{{ $domain }}:{{ .Values.rpcPort }}
-            - --join=dns:{{ $domain }}:{{ .Values.serfPort }}
-            {{- with include "proglog.kafkaPort" . }}
-            {{- include "proglog.kafkaAddresses" $ | nindent 12 }}
-            {{- if $.Values.kafka.defaults }}
-            - --kafka-defaults
-            {{- end }}
-            {{- end }}
-            {{- with .Values.extraArgs }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "proglog.args" . | nindent 12 }}
           env:
             - name: POD_NAME
               valueFrom:

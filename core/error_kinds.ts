@@ -91,6 +91,7 @@ export type ErrorKind =
   | "listen_name"
   | "log_files"
   | "long_line"
+  | "lost_commit"
   | "majority"
   | "manifest_incomplete"
   | "manifest_not_lost"

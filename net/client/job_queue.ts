@@ -130,8 +130,8 @@ export interface QueueRetryOptions<Data = unknown> {
   readonly data?: Data;
 }
 
-/** A running worker of a `JobQueue`. */
-export interface QueueWorker {
+/** A running worker of a `JobQueue`. The end of an `await using` block closes it. */
+export interface QueueWorker extends AsyncDisposable {
   /**
    * Resolves when the worker has stopped. It rejects on the errors of `Work.run`, which
    * ends the process unless the rejection is handled.
@@ -377,6 +377,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
     );
     const running: QueueWorker = {
       close: (options) => work.close(options),
+      [Symbol.asyncDispose]: () => work.close(),
       finished: work.run((job) => {
         const data = tryDecode(job.value);
         if (data === undefined && job.value.length > 0) {

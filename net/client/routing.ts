@@ -377,11 +377,6 @@ export interface StreamCall {
   readonly open: (client: GrpcClient) => AsyncIterableIterator<Uint8Array>;
   /** Whether the stream may be idle indefinitely after its first response. */
   readonly mayBeIdle: boolean;
-  /**
-   * Runs before the call is closed, unless the call has failed. A call to a
-   * partitioned server has failed.
-   */
-  readonly beforeEnd?: () => Promise<void>;
 }
 
 /**
@@ -395,14 +390,13 @@ export async function* streamResponses(
     readonly scheduler: Scheduler;
     readonly retry: Pick<RetryState, "withDeadline">;
   },
-  { kind, open, mayBeIdle, beforeEnd }: StreamCall,
+  { kind, open, mayBeIdle }: StreamCall,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const route = await retry.withDeadline(pool.route(kind));
   const { address, client } = route;
   const responses = open(client);
   const { token } = client;
   let isPartitioned = false;
-  let hasFailed = false;
   const stopListening = pool.onPartitioned((partitionedAddress) => {
     if (partitionedAddress !== address) return;
     isPartitioned = true;
@@ -420,18 +414,15 @@ export async function* streamResponses(
           kind,
         }));
       if (done) {
-        hasFailed = isPartitioned;
         break;
       }
       yield value;
     }
   } catch (error) {
-    hasFailed = true;
     pool.reportFailure(route, asProglogError(error));
     throw toRetriableIfTokenChanged(asProglogError(error), { client, token });
   } finally {
     stopListening();
-    if (!hasFailed) await beforeEnd?.();
     responses.return?.();
   }
   if (!isPartitioned) return;

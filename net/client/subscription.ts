@@ -3,6 +3,11 @@
  * application's progress. One subscriber holds the cursor's lease at a time,
  * and the others wait. After a lost connection the subscription reacquires the
  * lease, and does not deliver records a second time.
+ *
+ * A subscription stops once, in three steps: it delivers no more records, commits the
+ * acknowledged offset, and closes its call. The next subscriber starts as soon as the
+ * call closes, so the commit comes first. A commit that is fenced is no failure of the
+ * stop, because the new holder receives those records again.
  */
 import {
   abortSignal,
@@ -17,6 +22,8 @@ import {
 } from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { isOutage } from "../../core/outcomes.ts";
+import { deferred } from "../../core/timing/deferred.ts";
 import { sleep } from "../../core/timing/time.ts";
 import { offsetAfter } from "../../core/log/record/batch_offsets.ts";
 import type { BidiCall, GrpcClient } from "../protocol/grpc/grpc_client.ts";
@@ -46,7 +53,8 @@ import { flattenBatches, type LogRecord, sliceBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { explainDeletedRecords } from "./consumer.ts";
 import { OutagePolicy } from "./outages.ts";
-import type { RetryEnvironment } from "./retry.ts";
+import { type RetryEnvironment, RetryState } from "./retry.ts";
+import type { RunningReaders } from "./running_readers.ts";
 
 /** The options of `ProglogClient.subscribe`. */
 export interface SubscribeOptions {
@@ -111,7 +119,10 @@ export interface SubscribeOptions {
    * once a minute.
    */
   readonly onWarning?: (warning: ProglogError) => void;
-  /** Ends the iteration without an error when aborted. */
+  /**
+   * Ends the iteration without an error when aborted, after the current record and a
+   * commit of the acknowledged ones.
+   */
   readonly signal?: AbortSignal;
 }
 
@@ -201,6 +212,8 @@ export interface SubscriptionDependencies extends RetryEnvironment {
   readonly timeoutMs: number;
   readonly reconnectTimeoutMs: number;
   readonly options: CheckedSubscribeOptions;
+  /** The client's readers, unless a topic subscription or a transform stops this one. */
+  readonly readers: RunningReaders | undefined;
   /**
    * Set if the caller reads the records itself, and needs only the lease. It has the
    * ID of the log, and whether a missing cursor is an error.
@@ -231,7 +244,8 @@ const SUBSCRIBE_PATH = methodPath(Consumers.method.subscribe);
 /**
  * An exclusive reader of a cursor, with at-least-once delivery. Create it with
  * `ProglogClient.subscribe`, and iterate over it once. Leaving the loop or an
- * `await using` block commits the acknowledged offset and releases the lease.
+ * `await using` block, an abort, and closing the client all commit the acknowledged
+ * offset and release the lease.
  */
 export class Subscription
   implements AsyncIterable<SubscribedRecord>, AsyncDisposable {
@@ -252,7 +266,16 @@ export class Subscription
   #holdsLease = false;
   /** The error with which an outage ended the lease, until the next lease. */
   #leaseLoss: ProglogError | undefined;
+  /** Resolves when the leader has answered the current request for the lease. */
+  #leaseAnswer: PromiseWithResolvers<void> | undefined;
   #epoch = 0;
+  /** The stop, once it has begun. It resolves to the error of its commit, if any. */
+  #stopping: Promise<unknown> | undefined;
+  #isErrorReported = false;
+  #isClientClosing = false;
+  /** Whether the application is processing a batch. */
+  #isDelivering = false;
+  #unregister: (() => void) | undefined;
   /**
    * The offset of the next record to deliver. It decreases only if the cursor
    * was moved backwards.
@@ -272,8 +295,13 @@ export class Subscription
    */
   constructor(deps: SubscriptionDependencies) {
     this.#deps = deps;
-    const { clientId, leaseMs, signal, onWarning } = deps.options;
-    this.#reconnect = new OutagePolicy({ ...deps, signal, onWarning });
+    const { clientId, leaseMs, onWarning } = deps.options;
+    // The signal must not end a reconnect, which the last commit may need.
+    this.#reconnect = new OutagePolicy({
+      ...deps,
+      signal: undefined,
+      onWarning,
+    });
     this.#clientId = clientId ?? deps.defaultClientId ??
       `client-${deps.random.nextU32()}`;
     this.#leaseMs = leaseMs ?? LEASE_DEFAULT_MS;
@@ -300,6 +328,7 @@ export class Subscription
   createForTransform(hooks: TransformHooks): Subscription {
     return this.createSuccessor({
       options: { ...this.#deps.options, signal: hooks.signal },
+      readers: undefined,
       defaultClientId: this.#clientId,
       onCursorLease: hooks.onLease,
     });
@@ -365,6 +394,7 @@ export class Subscription
     const checkedOffset = wholeNumber(nextOffset, "nextOffset");
     if (checkedOffset <= this.#acknowledgedOffset) return;
     this.#acknowledgedOffset = checkedOffset;
+    if (this.#reconnect.isCancelled) return;
     this.#cancelAck ??= this.#deps.scheduler.after(
       ACK_INTERVAL_MS,
       () => this.#sendAck(),
@@ -379,9 +409,30 @@ export class Subscription
    */
   async flush(): Promise<void> {
     const offset = this.#acknowledgedOffset;
-    if (offset <= this.#committedOffset) return;
-    await this.#deps.commit({ epoch: this.#epoch, offset });
-    this.#committedOffset = Math.max(this.#committedOffset, offset);
+    while (offset > this.#committedOffset) {
+      const epoch = this.#epoch;
+      try {
+        await this.#deps.commit({ epoch, offset });
+        this.#committedOffset = Math.max(this.#committedOffset, offset);
+      } catch (error) {
+        if (!isProglogError(error, "fenced")) throw error;
+        // The newer lease may be this subscription's own, after a reconnect.
+        await this.#waitForLeaseAnswer();
+        const wasReset = this.#acknowledgedOffset < offset;
+        if (this.#epoch === epoch || wasReset) throw error;
+      }
+    }
+  }
+
+  async #waitForLeaseAnswer(): Promise<void> {
+    if (this.#leaseAnswer === undefined) return;
+    await new RetryState(this.#deps, this.#deps.timeoutMs)
+      .withDeadline(this.#leaseAnswer.promise);
+  }
+
+  #endLeaseRequest(): void {
+    this.#leaseAnswer?.resolve();
+    this.#leaseAnswer = undefined;
   }
 
   /**
@@ -394,7 +445,7 @@ export class Subscription
     for await (const record of flattenBatches(this.batches())) {
       yield { ...record, ack: () => this.ack(record.offset + 1) };
       if (this.isHeartbeatOverdue) await sleep(this.#deps.scheduler, 0);
-      if (this.#reconnect.isCancelled) return;
+      if (this.#isStopped) return;
     }
   }
 
@@ -404,49 +455,116 @@ export class Subscription
    * subscription.
    */
   async *batches(): AsyncGenerator<ConsumeBatch> {
+    if (this.#isStopped) return;
+    const { signal } = this.#deps.options;
+    // During a batch, the stop waits for the acknowledgement of the current record.
+    const onAbort = (): void => void (this.#isDelivering || this.#stop());
+    signal?.addEventListener("abort", onAbort);
+    this.#unregister = this.#deps.readers?.add(() => {
+      this.#isClientClosing = true;
+      return this.#stop();
+    });
+    try {
+      yield* this.#readWithReconnects();
+    } catch (error) {
+      this.#endLeaseRequest();
+      if (this.#isStopped) return;
+      this.#release();
+      this.#stopping = Promise.resolve();
+      throw error;
+    } finally {
+      signal?.removeEventListener("abort", onAbort);
+      await this[Symbol.asyncDispose]();
+    }
+  }
+
+  async *#readWithReconnects(): AsyncGenerator<ConsumeBatch> {
     const { log = "" } = this.#deps.options;
     const retry = this.#reconnect;
     while (!retry.isCancelled) {
-      let isYielding = false;
+      let failure = streamEndedError();
       try {
         for await (const batch of this.#runCall()) {
           const undelivered = sliceBatch(batch, this.#nextDeliveryOffset);
           if (undelivered === undefined) continue;
-          this.#nextDeliveryOffset = offsetAfter(undelivered);
-          isYielding = true;
-          yield undelivered;
-          isYielding = false;
+          if (!(yield* this.#deliver(undelivered))) return;
         }
-        await retry.backOff(streamEndedError());
       } catch (error) {
         if (retry.isCancelled) return;
-        // The caller has left its loop, and the final commit failed. A retry would
-        // acquire a lease that nothing releases.
-        if (isYielding) throw error;
-        await retry.backOff(explainDeletedRecords(asProglogError(error), log));
+        failure = explainDeletedRecords(asProglogError(error), log);
       }
+      if (!retry.isCancelled) this.#leaseAnswer ??= deferred();
+      await retry.backOff(failure);
     }
-  }
-
-  /** Commits the acknowledged offset, and releases the lease. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#reconnect.cancel();
-    if (this.#call !== undefined) await this.#commitAndClose(this.#call);
   }
 
   /**
-   * Commits the acknowledged offset and closes the call. The commit comes
-   * first, because the next subscriber starts as soon as the call closes.
+   * Yields a batch, and reports whether the iteration continues. If not, it completes the
+   * stop while the call is still open.
    */
-  async #commitAndClose(call: BidiCall): Promise<void> {
-    this.#cancelAck?.();
-    this.#cancelAck = undefined;
-    this.#detachCall();
+  async *#deliver(batch: ConsumeBatch): AsyncGenerator<ConsumeBatch, boolean> {
+    let continues = false;
     try {
-      if (this.#epoch > 0) await this.flush();
+      if (this.#isStopped) return false;
+      this.#nextDeliveryOffset = offsetAfter(batch);
+      this.#isDelivering = true;
+      yield batch;
+      continues = !this.#isStopped;
     } finally {
-      call.responses.return?.();
+      this.#isDelivering = false;
+      if (!continues) await this.#stop();
     }
+    return continues;
+  }
+
+  /**
+   * Commits the acknowledged offset, and releases the lease. It throws if the commit
+   * fails, except after a takeover, or in an outage after an abort.
+   */
+  async [Symbol.asyncDispose](): Promise<void> {
+    const error = await this.#stop();
+    if (error === undefined || this.#isErrorReported) return;
+    this.#isErrorReported = true;
+    if (!this.#isInterrupted || !isOutage(error)) throw error;
+    this.#deps.options.onWarning?.(lostCommitWarning(asProglogError(error)));
+  }
+
+  get #isInterrupted(): boolean {
+    return this.#isClientClosing || this.#deps.options.signal?.aborted === true;
+  }
+
+  get #isStopped(): boolean {
+    return this.#stopping !== undefined || this.#isInterrupted;
+  }
+
+  /** Begins the stop unless it has begun, and resolves to the error of its commit. */
+  #stop(): Promise<unknown> {
+    return this.#stopping ??= this.#commitAndRelease();
+  }
+
+  async #commitAndRelease(): Promise<unknown> {
+    try {
+      // The current record may be acknowledged during the commit.
+      while (
+        this.#epoch > 0 && this.#acknowledgedOffset > this.#committedOffset
+      ) await this.flush();
+      return undefined;
+    } catch (error) {
+      return isProglogError(error, "fenced") ? undefined : error;
+    } finally {
+      this.#release();
+    }
+  }
+
+  /** Ends the call, the reconnects and all timers. */
+  #release(): void {
+    const call = this.#call;
+    this.#reconnect.cancel();
+    this.#cancelAck?.();
+    this.#detachCall();
+    this.#endLeaseRequest();
+    this.#unregister?.();
+    call?.responses.return?.();
   }
 
   /** Stops sending on the current call. */
@@ -462,12 +580,6 @@ export class Subscription
       kind: "write",
       mayBeIdle: true,
       open: (client) => this.#openCall(client),
-      beforeEnd: async () => {
-        // A call may end between the grant of its lease and the response. That lease
-        // would fence a commit with the previous epoch, so the next call commits.
-        if (this.#call === undefined || !this.#holdsLease) this.#detachCall();
-        else await this.#commitAndClose(this.#call);
-      },
     });
     try {
       for await (const response of responses) {
@@ -479,7 +591,6 @@ export class Subscription
         else this.#handleControlMessage(response);
       }
     } catch (error) {
-      this.#detachCall();
       if (this.#isLostInOutage(error)) {
         this.#leaseLoss = error;
         throw new ProglogError("unavailable", error.message, { cause: error });
@@ -487,6 +598,8 @@ export class Subscription
       throw this.#deps.options.consumerGroup
         ? explainIgnoredGroup(error)
         : error;
+    } finally {
+      this.#detachCall();
     }
   }
 
@@ -517,6 +630,7 @@ export class Subscription
     const { onWaiting } = this.#deps.options;
     const response = decodeResponse(SubscribeResponseSchema, bytes);
     const { waiting, lease, committedOffset } = response;
+    if (waiting !== undefined || lease !== undefined) this.#endLeaseRequest();
     if (waiting !== undefined) {
       if (this.#leaseLoss) throw takeoverError(this.#leaseLoss, waiting.holder);
       onWaiting?.(waiting.holder);
@@ -553,11 +667,8 @@ export class Subscription
   #openCall(client: GrpcClient): BidiCall["responses"] {
     const { options } = this.#deps;
     const { log = "", cursor, start = "offset", offset = 0 } = options;
-    const { signal, appendTimes } = options;
-    const call = client.bidi(
-      SUBSCRIBE_PATH,
-      signal === undefined ? {} : { signal },
-    );
+    const { appendTimes } = options;
+    const call = client.bidi(SUBSCRIBE_PATH, {});
     this.#call = call;
     this.#holdsLease = false;
     this.#send({
@@ -619,6 +730,18 @@ export class Subscription
       asProglogError(error);
     }
   }
+}
+
+/**
+ * Returns the warning that a stop could not commit the last acknowledgements.
+ * @internal
+ */
+export function lostCommitWarning(cause: ProglogError): ProglogError {
+  return new ProglogError(
+    cause.code,
+    `Stopped without the last commit, so some records may be delivered again: ${cause.message}`,
+    { details: { kind: "lost_commit" }, cause },
+  );
 }
 
 function streamEndedError(): ProglogError {

@@ -12,10 +12,12 @@ import { forEachConcurrently } from "../../core/timing/concurrency.ts";
 import { deferred } from "../../core/timing/deferred.ts";
 import { sleep } from "../../core/timing/time.ts";
 import { isOutage } from "../../core/outcomes.ts";
+import { asProglogError } from "../rpc/error_status.ts";
 import { readOptions } from "../os/options.ts";
 import type { PartitionOffset } from "../rpc/types.ts";
 import {
   type CheckedSubscribeOptions,
+  lostCommitWarning,
   SUBSCRIBE_CHECKS,
   type SubscribeOptions,
   Subscription,
@@ -30,6 +32,7 @@ import {
   throttleWarnings,
 } from "./outages.ts";
 import type { Cursors } from "./cursors.ts";
+import type { RunningReaders } from "./running_readers.ts";
 import type { Groups } from "./groups.ts";
 import {
   decodeTopicBatch,
@@ -97,6 +100,7 @@ const CHECKS = {
  * @internal
  */
 export interface SubscriberDependencies extends ReaderDependencies {
+  readonly readers: RunningReaders;
   readonly client: {
     readonly cursors: Cursors;
     readonly topics: Topics;
@@ -125,7 +129,8 @@ export function checkTopicSubscribeOptions(
 /**
  * An exclusive reader of a topic, with at-least-once delivery. Create it with
  * `TopicClient.subscribe`, and iterate over it once. Leaving the loop or an
- * `await using` block commits the acknowledged offsets and releases the leases.
+ * `await using` block, an abort, and closing the client all commit the acknowledged
+ * offsets and release the leases.
  */
 export class TopicSubscription
   implements AsyncIterable<SubscribedTopicRecord>, AsyncDisposable {
@@ -144,7 +149,11 @@ export class TopicSubscription
   #change = new AbortController();
   #failure: { readonly error: unknown } | undefined;
   #hooks: TransformHooks | undefined;
-  #closing: Promise<void> | undefined;
+  /** The stop, once it has begun. It resolves to the first error of its commits. */
+  #closing: Promise<unknown> | undefined;
+  #isErrorReported = false;
+  #isClientClosing = false;
+  #unregister: (() => void) | undefined;
   #cancelGrowthCheck: (() => void) | undefined;
   /** The name in all partitions, unless the options have one. */
   #defaultClientId: string;
@@ -220,7 +229,7 @@ export class TopicSubscription
         if (this.#leases[0]!.isHeartbeatOverdue) {
           await sleep(this.#deps.scheduler, 0);
         }
-        if (this.#options.signal?.aborted) return;
+        if (this.#isInterrupted || this.#closing !== undefined) return;
       }
     }
   }
@@ -233,6 +242,13 @@ export class TopicSubscription
     const { signal } = this.#options;
     const interrupt = (): void => this.#change.abort();
     signal?.addEventListener("abort", interrupt);
+    // A transform stops its subscription itself, after its last transaction.
+    if (this.#hooks === undefined && !this.#isStopped) {
+      this.#unregister = this.#deps.readers.add(() => {
+        this.#isClientClosing = true;
+        return this.#closing ??= this.#close();
+      });
+    }
     try {
       await this.#open();
       while (!this.#isStopped) yield* this.#readUntilChange();
@@ -242,21 +258,25 @@ export class TopicSubscription
       signal?.removeEventListener("abort", interrupt);
       await this[Symbol.asyncDispose]();
     }
-    if (this.#failure !== undefined) throw this.#failure.error;
+    if (this.#failure && !this.#isInterrupted) throw this.#failure.error;
   }
 
-  /** Commits the acknowledged offsets, and releases the leases. */
+  /**
+   * Commits the acknowledged offsets, and releases the leases. It throws if a commit
+   * fails, except after a takeover, or in an outage after an abort.
+   */
   async [Symbol.asyncDispose](): Promise<void> {
-    const isFirst = this.#closing === undefined;
-    const closing = this.#closing ??= this.#close();
-    await closing.catch((error) => {
-      if (this.#options.signal?.aborted && isOutage(error)) return;
-      // A failure of the subscription is the cause, and is thrown instead.
-      if (isFirst && this.#failure === undefined) throw error;
-    });
+    const error = await (this.#closing ??= this.#close());
+    if (error === undefined || this.#isErrorReported) return;
+    this.#isErrorReported = true;
+    if (this.#isInterrupted && isOutage(error)) {
+      return this.#warn(lostCommitWarning(asProglogError(error)));
+    }
+    // A failure of the subscription is the cause, and is thrown instead.
+    if (this.#failure === undefined) throw error;
   }
 
-  async #close(): Promise<void> {
+  async #close(): Promise<unknown> {
     this.#cancelGrowthCheck?.();
     this.#change.abort();
     const errors: unknown[] = [];
@@ -266,12 +286,17 @@ export class TopicSubscription
         .catch((error) => void errors.push(error));
     await forEachConcurrently(this.#leases.slice(1), CONCURRENT_CALLS, release);
     if (this.#leases[0] !== undefined) await release(this.#leases[0]);
-    if (errors.length > 0) throw errors[0];
+    this.#unregister?.();
+    return errors[0];
+  }
+
+  get #isInterrupted(): boolean {
+    return this.#isClientClosing || this.#options.signal?.aborted === true;
   }
 
   get #isStopped(): boolean {
     return this.#closing !== undefined || this.#failure !== undefined ||
-      this.#options.signal?.aborted === true;
+      this.#isInterrupted;
   }
 
   #fail(error: unknown): void {
@@ -378,6 +403,7 @@ export class TopicSubscription
     const lease = new Subscription({
       ...this.#deps,
       reconnectTimeoutMs: reconnectTimeoutMs ?? this.#deps.reconnectTimeoutMs,
+      readers: undefined,
       defaultClientId: this.#defaultClientId,
       onCursorLease: (lease) => this.#hooks?.onLease({ ...lease, partition }),
       leaseOnly: { logId, mustExist: this.#opened.has(partition) },

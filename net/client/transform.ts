@@ -33,7 +33,8 @@ import {
   type WarningListener,
 } from "./outages.ts";
 import type { EncodedRecords, LogRecord } from "./records.ts";
-import type { RetryEnvironment } from "./retry.ts";
+import { type RetryEnvironment, RetryState } from "./retry.ts";
+import type { RunningReaders } from "./running_readers.ts";
 import {
   type CursorLease,
   LEASE_DEFAULT_MS,
@@ -91,6 +92,7 @@ type PartitionRecord = LogRecord & { readonly partition?: number };
 /** The dependencies of a transform, and the timeouts of its client. */
 interface TransformEnvironment extends RetryEnvironment {
   readonly transact: Transact;
+  readonly readers: RunningReaders;
   readonly timeoutMs: number;
   readonly reconnectTimeoutMs?: number;
 }
@@ -106,12 +108,13 @@ interface TransformTask<Input> extends TransformEnvironment {
   readonly leaseMs: number;
   readonly onCommit: ((recordCount: number) => void) | undefined;
   readonly onWarning: WarningListener;
-  readonly signal: AbortSignal | undefined;
+  /** Aborted by the caller's signal, and when the client closes. */
+  readonly signal: AbortSignal;
 }
 
 /**
- * Runs a transform until its signal is aborted. `prepare` validates the options of
- * the subscription.
+ * Runs a transform until its signal is aborted or its client closes. `prepare` validates
+ * the options of the subscription.
  * @internal
  */
 export async function transform<
@@ -135,7 +138,10 @@ export async function transform<
   const subscribe = prepare({ ...subscribeOptions, onWarning });
   callback()(handler, "handler");
   optional(callback())(onCommit, "onCommit");
-  const signal = options.signal ?? undefined;
+  const closing = new AbortController();
+  const signal = options.signal
+    ? AbortSignal.any([options.signal, closing.signal])
+    : closing.signal;
   const task: TransformTask<Input> = {
     ...env,
     subscribe,
@@ -149,9 +155,29 @@ export async function transform<
     onWarning,
     signal,
   };
-  while (!signal?.aborted) {
+  const finished = runSessions(task);
+  const unregister = env.readers.add(() => {
+    closing.abort();
+    return new RetryState(env, env.timeoutMs).withDeadline(finished);
+  });
+  try {
+    await finished;
+  } catch (error) {
+    // The client has not waited for the batch, which the next transform processes again.
+    const isCutOff = closing.signal.aborted && isProglogError(error) &&
+      error.details["kind"] === "client_closed";
+    if (!isCutOff) throw error;
+  } finally {
+    unregister();
+  }
+}
+
+async function runSessions<Input extends PartitionRecord>(
+  task: TransformTask<Input>,
+): Promise<void> {
+  while (!task.signal.aborted) {
     await new Session(task).run();
-    await sleep(env.scheduler, RESUBSCRIBE_DELAY_MS, signal);
+    await sleep(task.scheduler, RESUBSCRIBE_DELAY_MS, task.signal);
   }
 }
 
@@ -194,13 +220,13 @@ class Session<Input extends PartitionRecord> {
   async run(): Promise<void> {
     const { signal } = this.#task;
     const stop = (): void => this.#stop();
-    signal?.addEventListener("abort", stop);
+    signal.addEventListener("abort", stop);
     const results = await Promise.allSettled(
       [this.#process(), this.#read()].map((loop) =>
         loop.finally(() => this.#end())
       ),
     );
-    signal?.removeEventListener("abort", stop);
+    signal.removeEventListener("abort", stop);
     for (const result of results) {
       if (result.status === "rejected") throw result.reason;
     }

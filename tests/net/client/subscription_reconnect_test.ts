@@ -11,6 +11,7 @@ import type {
 } from "../../../net/protocol/grpc/types.ts";
 import { tryToStatusError } from "../../../net/rpc/error_status.ts";
 import {
+  CommitRequestSchema,
   Consumers,
   SubscribeRequestSchema,
   SubscribeResponseSchema,
@@ -47,7 +48,7 @@ type Script = (call: ScriptedCall) => Promise<void>;
 function createScriptedClient(
   cluster: MemoryCluster,
   scripts: Script[],
-  handleCommit = () => Promise.resolve(new Uint8Array(0)),
+  handleCommit = (_request: Uint8Array) => Promise.resolve(new Uint8Array(0)),
 ): ProglogClient {
   const subscribe: MethodHandler = {
     kind: "bidi",
@@ -196,6 +197,76 @@ Deno.test("a subscription is not fenced by its own lease whose grant was lost", 
   assert.equal((await records.next()).value.offset, 1);
   assert.equal(await resent.promise, 1);
   await subscription.abandon();
+});
+
+for (const answer of ["lease", "waiting"]) {
+  Deno.test(`flush() during a reconnect follows the leader's answer "${answer}"`, async () => {
+    const cluster = new MemoryCluster(["a"]);
+    const reconnected = Promise.withResolvers<void>();
+    const rejected = Promise.withResolvers<void>();
+    const epochs: bigint[] = [];
+    await using client = createScriptedClient(cluster, [
+      ({ send }) => {
+        send({ lease: { epoch: 1n } });
+        send(record(0));
+        return Promise.reject(callFailedError());
+      },
+      async ({ send, committed }) => {
+        reconnected.resolve();
+        await rejected.promise;
+        await pause(cluster, LATE_LEASE_MS);
+        send(
+          answer === "lease"
+            ? { lease: { epoch: 2n } }
+            : { waiting: { holder: "ann" } },
+        );
+        while (await committed() !== undefined);
+      },
+    ], (request) => {
+      const { epoch } = fromBinary(CommitRequestSchema, request);
+      epochs.push(epoch);
+      if (epoch === 2n) return Promise.resolve(new Uint8Array(0));
+      rejected.resolve();
+      return Promise.reject(new ProglogError("fenced", "A newer lease exists"));
+    });
+    const controller = new AbortController();
+    const { signal } = controller;
+    const subscription = client.subscribe({ cursor: "billing", signal });
+    const records = subscription[Symbol.asyncIterator]();
+    (await records.next()).value.ack();
+    const end = records.next();
+    await reconnected.promise;
+    if (answer === "lease") {
+      await subscription.flush();
+      assert.deepEqual(epochs, [1n, 2n]);
+    } else await assert.rejects(subscription.flush(), { code: "fenced" });
+    controller.abort();
+    assert.equal((await end).done, true);
+  });
+}
+
+Deno.test("an abort during an outage warns of the lost commit, and throws nothing", async () => {
+  await using client = createScriptedClient(
+    new MemoryCluster(["a"]),
+    [async ({ send, committed }) => {
+      send({ lease: { epoch: 1n } });
+      send(record(0));
+      while (await committed() !== undefined);
+    }],
+    () => Promise.reject(callFailedError()),
+  );
+  const controller = new AbortController();
+  const kinds: unknown[] = [];
+  const subscription = client.subscribe({
+    cursor: "billing",
+    signal: controller.signal,
+    onWarning: ({ details }) => kinds.push(details["kind"]),
+  });
+  for await (const { ack } of subscription) {
+    ack();
+    controller.abort();
+  }
+  assert.deepEqual(kinds, ["lost_commit"]);
 });
 
 for (const exit of ["break", "throw"]) {

@@ -20,7 +20,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: "client_closes_before_results_are_stored",
     edits: [{
       file: "net/client/client.ts",
-      find: "if (workers.length === 0) return this.#pool.close();",
+      find:
+        "if (workers.length + readers.length === 0) return this.#pool.close();",
       replace: "this.#pool.close();",
     }],
     killers: [test("tests/net/client/job_queue_test.ts")],

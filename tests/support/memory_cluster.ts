@@ -296,6 +296,8 @@ export class MemoryNode {
       mayHaveGaps: false,
       packedOffset: offset(0),
       compactedOffset: offset(0),
+      cleanOffset: offset(0),
+      expiredOffset: offset(0),
       estimatePackedTimeMs: () => undefined,
       getPackedTimeMaxMs: () => undefined,
       isInLocalPack: () => false,

@@ -8,7 +8,7 @@
  *    and supersedes nothing.
  * 3. A tombstone is removed for its age only by a job that covers the log from
  *    its start, and only after an earlier pass has removed all older records of
- *    its key.
+ *    its key, and every cursor has passed it.
  * 4. A pack that loses an extent is replaced entirely, so that the removed
  *    records do not remain in a pack that other logs keep alive.
  * 5. A lost range stays lost, and supersedes nothing.
@@ -54,6 +54,8 @@ export interface CompactionTask {
   readonly lagMs: number;
   /** The time for which a tombstone is kept after it was first compacted. */
   readonly tombstoneAgeMs: number;
+  /** The lowest offset of the log's cursors, or Infinity. Later tombstones are kept. */
+  readonly cursorOffset: number;
   /** Whether the job compacts new records, or only removes expired tombstones. */
   readonly scope: "records" | "tombstones";
   /** The estimated source size of the log's packed records. */
@@ -163,12 +165,17 @@ class LogCompactor {
       ? findExpiredRanges(
         tombstones,
         job.clock.getCutoffMs(task.tombstoneAgeMs),
+        task.cursorOffset,
       )
       : [];
-    this.#expired = {
+    const range = {
       fromOffset: expired[0]?.fromOffset ?? 0,
       endOffset: Math.min(expired.at(-1)?.endOffset ?? 0, endOffset - 1),
     };
+    // Readers before `expiredOffset` fail, so an empty range must not advance it.
+    this.#expired = range.fromOffset < range.endOffset
+      ? range
+      : { fromOffset: 0, endOffset: 0 };
   }
 
   /** Reports whether all live extents of the log are in the given packs. */

@@ -86,13 +86,18 @@ export function summarizeProgress(
  * Returns all ranges up to the last one that was compacted at or before
  * `timeMs`. Ranges are created in order, so the earlier ones have expired too,
  * even if a clock that was ahead gave them a later timestamp.
+ *
+ * It omits the ranges that `cursorOffset` has not passed. They are kept whole, so that
+ * a slow cursor does not cause a job for each of its steps.
  */
 export function findExpiredRanges(
   ranges: readonly TombstoneRange[],
   timeMs: number,
+  cursorOffset: number,
 ): readonly TombstoneRange[] {
   const last = ranges.findLastIndex((range) => range.compactedAtMs <= timeMs);
-  return ranges.slice(0, last + 1);
+  return ranges.slice(0, last + 1)
+    .filter(({ endOffset }) => endOffset <= cursorOffset);
 }
 
 /** Returns the parts of the ranges that are at or after an offset. */

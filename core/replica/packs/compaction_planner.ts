@@ -93,6 +93,8 @@ interface CompactedLog extends Compaction {
   readonly newOffset: number;
   /** The offset after the last packed record. */
   readonly endOffset: number;
+  /** The lowest offset of its cursors, or Infinity if it has no cursors or no tombstones. */
+  readonly cursorOffset: number;
 }
 
 /** A log that may be selected for compaction. */
@@ -136,9 +138,9 @@ export async function planCompaction(
         isDueForLagMax(log, input));
     const hasExpired = hasExpiredTombstones(log, input);
     if (!isDue && !isHalfNew && !hasExpired) continue;
-    const { lagMs, tombstoneAgeMs } = log;
+    const { lagMs, tombstoneAgeMs, cursorOffset } = log;
     const { packedBytes, level } = sizes;
-    const task = { logId, packedBytes, lagMs, tombstoneAgeMs };
+    const task = { logId, packedBytes, lagMs, tombstoneAgeMs, cursorOffset };
     candidates.push({ task, level, hasExpired, isDue, isHalfNew });
   }
   const isWorthwhile =
@@ -199,11 +201,9 @@ async function* listCompactedLogs(
   const { manifest, logs, nowMs, pause } = input;
   const ids = logs.scanNonEmptyLogs(({ settings }) => isCompacted(settings));
   const step = pausePeriodically(pause);
-  let getNeededOffset: ((id: LogId) => number) | undefined;
-  const isUnread = async (id: LogId, endOffset: number): Promise<boolean> => {
-    getNeededOffset ??= await findNeededOffsets(input);
-    return getNeededOffset(id) < endOffset;
-  };
+  let positions: CursorPositions | undefined;
+  const getPositions = async (): Promise<CursorPositions> =>
+    positions ??= await findCursorPositions(input);
   for (const id of ids) {
     await (id === undefined ? pause() : step());
     const state = id === undefined ? undefined : logs.get(id);
@@ -224,7 +224,10 @@ async function* listCompactedLogs(
       );
     const isPaused = state.labels.has(PAUSE_LABEL);
     const isHeld = keepsUnread(state.labels) &&
-      await isUnread(state.id, endOffset);
+      (await getPositions()).getNeededOffset(state.id) < endOffset;
+    const cursorOffset = progress.tombstones.length === 0
+      ? Infinity
+      : (await getPositions()).getLowestOffset(state.id);
     yield {
       lagMs: isHeld ? Infinity : settings.lagMs,
       tombstoneAgeMs: isPaused ? Infinity : settings.tombstoneAgeMs,
@@ -234,17 +237,26 @@ async function* listCompactedLogs(
       progress,
       newOffset,
       endOffset,
+      cursorOffset,
     };
   }
 }
 
-/**
- * Returns a function that gives the lowest offset that any cursor needs in a log. A cursor
- * that exists only in other partitions of the topic needs the whole log.
- */
-async function findNeededOffsets(
-  { cursors, topics, pause }: CompactionState,
-): Promise<(id: LogId) => number> {
+/** The stored positions in all logs. Those of queues and groups are cursors too. */
+export interface CursorPositions {
+  /** Returns the lowest offset of the cursors of a log, or Infinity if it has none. */
+  getLowestOffset(id: LogId): number;
+  /** Like `getLowestOffset`, but 0 if a cursor exists only in other partitions of the topic. */
+  getNeededOffset(id: LogId): number;
+}
+
+/** Returns the current positions of the cursors. */
+export async function findCursorPositions(
+  { cursors, topics, pause }: Pick<
+    CompactionState,
+    "cursors" | "topics" | "pause"
+  >,
+): Promise<CursorPositions> {
   const step = pausePeriodically(pause);
   const getTopicId = (id: LogId): LogId =>
     topics.findByLog(id)?.topic.logIds[0] ?? id;
@@ -263,9 +275,12 @@ async function findNeededOffsets(
     );
     await step();
   }
-  return (id) => {
-    const { offset = Infinity, count = 0 } = byLog.get(id) ?? {};
-    return count < (namesByTopic.get(getTopicId(id))?.size ?? 0) ? 0 : offset;
+  return {
+    getLowestOffset: (id) => byLog.get(id)?.offset ?? Infinity,
+    getNeededOffset(id) {
+      const { offset = Infinity, count = 0 } = byLog.get(id) ?? {};
+      return count < (namesByTopic.get(getTopicId(id))?.size ?? 0) ? 0 : offset;
+    },
   };
 }
 
@@ -391,9 +406,10 @@ function hasExpiredTombstones(
   if (isMisdated) return true;
   const cutoffMs = clock.getCutoffMs(tombstoneAgeMs);
   // The last packed record stays, even if it is an expired tombstone.
-  return findExpiredRanges(progress.tombstones, cutoffMs).some(
-    ({ fromOffset, endOffset }) =>
-      Math.max(fromOffset, state.startOffset) <
-        Math.min(endOffset, log.endOffset - 1),
-  );
+  return findExpiredRanges(progress.tombstones, cutoffMs, log.cursorOffset)
+    .some(
+      ({ fromOffset, endOffset }) =>
+        Math.max(fromOffset, state.startOffset) <
+          Math.min(endOffset, log.endOffset - 1),
+    );
 }

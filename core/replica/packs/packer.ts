@@ -6,6 +6,7 @@
 import { getCompaction } from "../../cluster/logs/compaction_settings.ts";
 import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import type { Sections } from "../../cluster/sections.ts";
+import { findExpiredRanges } from "../../pack/compaction/progress.ts";
 import { ProglogError } from "../../errors.ts";
 import type { CompactionTask } from "../../pack/compaction/compactor.ts";
 import { LOCAL } from "../../pack/names.ts";
@@ -18,6 +19,7 @@ import type { ReplicaOptions } from "../types.ts";
 import {
   type CompactionPlan,
   type CompactionState,
+  findCursorPositions,
   planCompaction,
 } from "./compaction_planner.ts";
 import type { IntakeController } from "./intake_controller.ts";
@@ -329,7 +331,10 @@ export class Packer {
         clock,
         listInput: (manifest) =>
           listCompactionInput(manifest, { tasks, clock }),
-        onOutput: (_, pause) => this.#checkSettings(tasks, pause),
+        onOutput: async (_, pause) => {
+          await this.#checkSettings(tasks, pause);
+          await this.#checkCursors(tasks, pause);
+        },
       },
     };
   }
@@ -351,6 +356,31 @@ export class Packer {
       throw new ProglogError(
         "conflict",
         `Cannot compact log ${logId}: its settings changed during the job`,
+      );
+    }
+  }
+
+  /** Rejects if a cursor was created or reset before tombstones that a task may remove. */
+  async #checkCursors(
+    tasks: CompactionPlan["tasks"],
+    pause: Pause,
+  ): Promise<void> {
+    const { sections: { cursors, topics }, manifests, expiryClock } =
+      this.#parts;
+    const positions = await findCursorPositions({ cursors, topics, pause });
+    for (const { logId, tombstoneAgeMs, cursorOffset } of tasks) {
+      await pause();
+      const progress = manifests.current.logs.get(logId)?.compaction;
+      const cutoffMs = expiryClock.getCutoffMs(tombstoneAgeMs);
+      const last = findExpiredRanges(
+        progress?.tombstones ?? [],
+        cutoffMs,
+        cursorOffset,
+      ).at(-1);
+      if ((last?.endOffset ?? 0) <= positions.getLowestOffset(logId)) continue;
+      throw new ProglogError(
+        "conflict",
+        `Cannot compact log ${logId}: a cursor moved back during the job`,
       );
     }
   }

@@ -161,6 +161,17 @@ export class ReplicaReader {
     return offset(progress?.pass?.endOffset ?? progress?.cleanOffset ?? 0);
   }
 
+  /** Returns the offset below which no two records of a log have the same key. */
+  cleanOffset(logId: LogId): Offset {
+    return offset(this.#manifest.logs.get(logId)?.compaction?.cleanOffset ?? 0);
+  }
+
+  /** Returns the offset below which compaction has removed the tombstones of a log. */
+  expiredOffset(logId: LogId): Offset {
+    const progress = this.#manifest.logs.get(logId)?.compaction;
+    return offset(progress?.expiredOffset ?? 0);
+  }
+
   /**
    * Returns the number of records of a log at or after an offset, without reading
    * any. It is an upper bound if the log has gaps in the pack that holds `from`,

@@ -67,6 +67,16 @@ export class ReplicaLog {
     return this.#reader.compactedOffset(this.#id);
   }
 
+  /** The offset below which no two records have the same key. */
+  get cleanOffset(): Offset {
+    return this.#reader.cleanOffset(this.#id);
+  }
+
+  /** The offset below which compaction has removed the tombstones. */
+  get expiredOffset(): Offset {
+    return this.#reader.expiredOffset(this.#id);
+  }
+
   /** Identifies the stored content. See `ReplicaReader.contentVersion`. */
   get contentVersion(): string | undefined {
     return this.#reader.contentVersion;

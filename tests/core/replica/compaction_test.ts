@@ -1,6 +1,8 @@
 /** Tests compaction in a cluster: its triggers, erasure, and changes of leader. */
 import assert from "node:assert/strict";
 import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
+import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { CURSORS } from "../../../core/cluster/section_tags.ts";
 import { encodeStorageCommand } from "../../../core/cluster/storage/storage_state.ts";
 import { whenWarm } from "../../../core/cold_read.ts";
 import type { Offset } from "../../../core/ids.ts";
@@ -88,6 +90,41 @@ Deno.test("an erasure completes only after compaction, and tombstones expire und
   for (const name of IDS) {
     assert.deepEqual(await read(name), ["2 a=2", "4 c=1"]);
   }
+  await world.stopAll();
+});
+
+Deno.test("a tombstone stays until every cursor has passed it, despite erasures and a new leader", async () => {
+  const labels = { [COMPACTION_LABELS.tombstoneAgeMs]: "0" };
+  const { world, id, append, erase, read } = await createCluster(labels);
+  const changeCursor = async (command) => {
+    const { replica } = await world.leader();
+    const bytes = encodeCursorCommand({ logId: id, createdBy: "", ...command });
+    const result = await world.time.settled(
+      replica.execute({ section: CURSORS, bytes }),
+    );
+    assert.ok(result.ok);
+  };
+  const assertRecords = async (expected, expiredOffset) => {
+    await erase();
+    await world.time.run(60_000);
+    for (const name of IDS) {
+      assert.deepEqual(await read(name), expected);
+      assert.equal(
+        world.node(name).replica.log(id).expiredOffset,
+        expiredOffset,
+      );
+    }
+  };
+  await append(["a", "1"]);
+  await changeCursor({ kind: "put", name: "slow", offset: 1 });
+  await changeCursor({ kind: "put", name: "abandoned", offset: 1 });
+  await append(["a", null], ["b", "1"]);
+  await assertRecords(["1 a=null", "2 b=1"], 0);
+  await world.restart((await world.leader()).id);
+  await changeCursor({ kind: "reset", name: "slow", offset: 2 });
+  await assertRecords(["1 a=null", "2 b=1"], 0);
+  await changeCursor({ kind: "delete", name: "abandoned" });
+  await assertRecords(["2 b=1"], 2);
   await world.stopAll();
 });
 

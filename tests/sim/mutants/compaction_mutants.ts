@@ -61,6 +61,11 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     find: "job.clock.getCutoffMs(task.tombstoneAgeMs)",
     replace: "job.clock.getCutoffMs(0)",
   }),
+  mutant("drop_tombstones_before_a_cursor", REPLICA_TEST, {
+    file: "core/pack/compaction/progress.ts",
+    find: "endOffset <= cursorOffset",
+    replace: "true",
+  }),
   mutant("compact_records_within_the_lag", PACK_TEST, {
     file: "core/pack/compaction/superseded.ts",
     find: "run.searchTimeMs <= timeMaxMs && ",

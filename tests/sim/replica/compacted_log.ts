@@ -5,6 +5,8 @@
  * - A record never changes its offset.
  * - The newest record of a key is never lost.
  * - A key is absent only if a tombstone may be its newest record, and has expired.
+ * - A tombstone stays until the cursor has passed it.
+ * - Every tombstone that was removed for its age is below `expiredOffset`.
  */
 import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
@@ -21,11 +23,14 @@ import { SeededRandom } from "../world/random.ts";
 import { type Audit, type AuditedLog, LogAuditor } from "./audits.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
 import type { CheckedNode } from "./replica_checks.ts";
-import { LOGS } from "../../../core/cluster/section_tags.ts";
+import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
+import { CURSORS, LOGS } from "../../../core/cluster/section_tags.ts";
 
 const NAME = "keyed";
 const KEYS = [..."abcdefghijkl"];
 const TOMBSTONE_CHANCE = 0.25;
+const CURSOR_NAME = "reader";
+const COMMIT_CHANCE = 0.1;
 const AUDIT_EVERY_MS = 150;
 
 const utf8 = new TextEncoder();
@@ -50,11 +55,17 @@ export class CompactedLog {
   /** All writes. The position of each is its ID minus 1. */
   readonly #writes: Write[] = [];
   readonly #writesByOffset = new Map<number, Write>();
+  /** Whether the log needs a cursor before its first write. */
+  #needsCursor: boolean;
+  /** The highest offset that was sent for the cursor, or Infinity if there is no cursor. */
+  #cursorOffsetMax: number;
 
   constructor(cluster: ReplicaCluster, seed: number) {
     this.#cluster = cluster;
     this.#random = new SeededRandom(seed ^ 0xc0a7);
     this.#tombstoneAgeMs = this.#random.pick([0, 500, 60_000]);
+    this.#needsCursor = seed % 2 === 1;
+    this.#cursorOffsetMax = this.#needsCursor ? 0 : Infinity;
   }
 
   /** Schedules writes and audits until the safety phase ends. */
@@ -90,7 +101,11 @@ export class CompactedLog {
   async #write(replica: Replica): Promise<void> {
     const log = replica.findLog(NAME);
     if (log === undefined) return await this.#create(replica);
+    if (this.#needsCursor) return await this.#createCursor(replica);
     const random = this.#random;
+    if (this.#cursorOffsetMax < Infinity && random.chance(COMMIT_CHANCE)) {
+      return await this.#commit(replica, random.below(log.stableOffset + 1));
+    }
     const id = this.#writes.length + 1;
     // Later keys are rare, so that their records stay in old packs.
     const key = KEYS[random.below(1 + random.below(KEYS.length))]!;
@@ -127,6 +142,25 @@ export class CompactedLog {
     await replica.execute({ section: LOGS, bytes });
   }
 
+  async #createCursor(replica: Replica): Promise<void> {
+    const bytes = encodeCursorCommand({
+      kind: "put",
+      logId: replica.sections.logs.findId(NAME)!,
+      name: CURSOR_NAME,
+      offset: 0,
+    });
+    const { ok } = await replica.execute({ section: CURSORS, bytes });
+    if (ok) this.#needsCursor = false;
+  }
+
+  async #commit(replica: Replica, offset: number): Promise<void> {
+    this.#cursorOffsetMax = Math.max(this.#cursorOffsetMax, offset);
+    const logId = replica.sections.logs.findId(NAME)!;
+    const commits = [{ logId, name: CURSOR_NAME, epoch: 0, offset }];
+    const bytes = encodeCursorCommand({ kind: "commit", commits });
+    await replica.execute({ section: CURSORS, bytes });
+  }
+
   /** Records the offset of a write, and checks that it has only one. */
   #place(write: Write, offset: number): void {
     const other = this.#writesByOffset.get(offset) ?? write;
@@ -159,7 +193,7 @@ export class CompactedLog {
     if ((record?.key ?? key) !== key) {
       fail(`Compaction: ${node} returned key ${record?.key} for ${key}`);
     }
-    this.#checkNewest(key, { found: record?.offset, end, node });
+    this.#checkNewest(key, { found: record?.offset, end, node, log });
     this.#cluster.countEvent("key_lookup");
   }
 
@@ -191,7 +225,7 @@ export class CompactedLog {
     if (log.lowestOffset > 0) fail(`Deletion: ${node} has trimmed ${NAME}`);
     if (count < end) this.#cluster.countEvent("compacted_read");
     for (const key of KEYS) {
-      this.#checkNewest(key, { found: newest.get(key), end, node });
+      this.#checkNewest(key, { found: newest.get(key), end, node, log });
     }
     return true;
   }
@@ -202,7 +236,8 @@ export class CompactedLog {
    */
   #checkNewest(
     key: string,
-    { found, end, node }: {
+    { found, end, node, log }: {
+      readonly log: AuditedLog;
       readonly found: number | undefined;
       readonly end: number;
       readonly node: string;
@@ -223,10 +258,23 @@ export class CompactedLog {
     if (found !== undefined || floor === -1) return;
     const { nowMs, clockErrorMs } = this.#cluster.limits;
     const expiredMs = nowMs() + clockErrorMs() - this.#tombstoneAgeMs;
-    const mayBeDeleted = writes.some(({ value, sentMs, offset = Infinity }) =>
+    const tombstones = writes.filter(({ value, sentMs, offset = Infinity }) =>
       value === undefined && offset >= floor && sentMs <= expiredMs
     );
-    if (mayBeDeleted) return this.#cluster.countEvent("tombstone_removed");
-    fail(`Compaction: ${node} has lost key ${key} at offset ${floor}`);
+    if (tombstones.length === 0) {
+      fail(`Compaction: ${node} has lost key ${key} at offset ${floor}`);
+    }
+    const lowest = Math.min(...tombstones.map(({ offset = floor }) => offset));
+    if (lowest >= this.#cursorOffsetMax) {
+      fail(
+        `Compaction: ${node} has removed the tombstone of ${key} before the cursor passed it`,
+      );
+    }
+    if (lowest >= log.expiredOffset) {
+      fail(
+        `Compaction: ${node} does not report that it has removed the tombstone of ${key}`,
+      );
+    }
+    this.#cluster.countEvent("tombstone_removed");
   }
 }

@@ -7,11 +7,7 @@
  */
 import { ProglogError } from "../errors.ts";
 import { quoteName } from "../names.ts";
-import {
-  checkUnknownOptions,
-  requiresSelectors,
-  type UnknownOptionPolicy,
-} from "./unknown_options.ts";
+import { findIntendedName } from "./closest_match.ts";
 
 /**
  * An integer from 0 to 2^53 - 1, given as a number, a bigint or a string of
@@ -26,9 +22,17 @@ const utf8Encoder = new TextEncoder();
 
 /**
  * A function that validates an argument and returns it in canonical form, or
- * throws `invalid_argument`.
+ * throws `invalid_argument`. The check of an option also receives all options.
  */
-export type Check<T> = (value: unknown, name: string) => T;
+export interface Check<T> {
+  (
+    value: unknown,
+    name: string,
+    options?: Readonly<Record<string, unknown>>,
+  ): T;
+  /** Whether errors omit the option from their list of valid names. */
+  readonly isInternal?: true;
+}
 
 /**
  * One check per option of `T`, so that the compiler reports a missing check.
@@ -132,11 +136,16 @@ export function limit(value: unknown, name: string): number {
   });
 }
 
+/** Checks that `value` is a duration in milliseconds. */
+export function milliseconds(value: unknown, name: string): number {
+  return millisecondsUpTo(value, name, Number.MAX_SAFE_INTEGER);
+}
+
 /** Checks that `value` is a duration in milliseconds from 0 to `maxMs`. */
-export function milliseconds(
+export function millisecondsUpTo(
   value: unknown,
   name: string,
-  maxMs = Number.MAX_SAFE_INTEGER,
+  maxMs: number,
 ): number {
   if (typeof value === "number" && value >= 0 && value <= maxMs) return value;
   throw invalidArgumentError(name, {
@@ -196,6 +205,23 @@ export function omittable<T>(check: Check<T>): Check<T | undefined> {
   return (value, name) => value === undefined ? undefined : check(value, name);
 }
 
+/**
+ * Wraps the check of the option `key`, which may be omitted but must otherwise have a
+ * value. Use it if the default is unsafe: undefined is what a misspelled property reads.
+ */
+export function whenPresent<T>(
+  key: string,
+  check: Check<T>,
+): Check<T | undefined> {
+  return (value, name, options = {}) =>
+    value === undefined && !(key in options) ? undefined : check(value, name);
+}
+
+/** Wraps the check of an optional option that only proglog's own code passes. */
+export function internal<T>(check: Check<T>): Check<T | undefined> {
+  return Object.assign(optional(check), { isInternal: true } as const);
+}
+
 /** Returns a check for an array whose elements all pass `check`. */
 export function listOf<T>(check: Check<T>): Check<T[]> {
   return (value, name) => {
@@ -223,76 +249,77 @@ export function mapOf<T>(check: Check<T>): Check<Record<string, T>> {
   };
 }
 
-/** Configures how `parseOptions` treats an options argument. */
-export interface OptionsPolicy<Option extends string = string>
-  extends UnknownOptionPolicy<Option> {
+/** A result of one call that callers may pass as the options of another. */
+export interface ResultShape {
+  /** A field that every such result has, and that is no option. */
+  readonly marker: string;
+  /** The other fields that it may have. */
+  readonly fields: readonly string[];
+}
+
+/** Describes an options argument to `readOptions`. */
+export interface OptionsContext {
+  /** The function's name in messages, such as "logs.create()". */
+  readonly call: string;
   /** The argument's name in error messages. Defaults to "options". */
   readonly name?: string;
   /** The text before an option's name in error messages, such as "appends[0].". */
   readonly prefix?: string;
+  /** The results that the argument may be, or be built from. */
+  readonly results?: readonly ResultShape[];
 }
 
 /**
  * Validates the options object `value` and returns the result. `value` may be
- * undefined or null if no option is required. Calls `policy.warn` for each
- * unknown option that is ignored.
+ * undefined or null if no option is required. Throws `invalid_argument` for an invalid
+ * option, and for an unknown one whatever its value.
  */
-export function parseOptions<C extends OptionChecks>(
+export function readOptions<C extends OptionChecks>(
   value: unknown,
   checks: C,
-  policy: OptionsPolicy & { readonly warn: (message: string) => void },
+  context: OptionsContext,
 ): CheckedOptions<C> {
-  const { name = "options", prefix = "", warn } = policy;
-  const knownNames = Object.keys(checks);
-  const expected = `an object with ${knownNames.join(", ")}`;
-  const options = requireObject(value ?? {}, name, expected);
-  if (isOpaque(options)) {
-    if (policy.isDestructive || policy.isStrict) {
-      throw wrongTypeError(options, name, expected);
-    }
-    warn(
-      `${policy.call} ignores ${describeType(options)}; expected ${expected}`,
+  const { name = "options", prefix = "", results = [] } = context;
+  const options = (value ?? {}) as Record<string, unknown>;
+  if (
+    typeof options !== "object" || Array.isArray(options) || isOpaque(options)
+  ) {
+    const names = listOptions(checks).join(", ");
+    throw wrongTypeError(value, name, `an object with ${names}`);
+  }
+  for (const key of Object.keys(options)) {
+    if (Object.hasOwn(checks, key)) continue;
+    const isResultField = results.some(({ marker, fields }) =>
+      marker in options && (key === marker || fields.includes(key))
     );
+    if (!isResultField) throw unknownOptionError(key, checks, context);
   }
-  for (const warning of checkUnknownOptions(options, knownNames, policy)) {
-    warn(warning);
+  const checked: Record<string, unknown> = {};
+  for (const key in checks) {
+    checked[key] = checks[key]!(options[key], prefix + key, options);
   }
-  const blankWarnings = knownNames.filter((key) => key in options)
-    .flatMap((key) => checkBlankOption(key, options[key], policy) ?? []);
-  const checked = Object.fromEntries(
-    knownNames.map((key) => [key, checks[key]?.(options[key], prefix + key)]),
-  );
-  // An option gets its default only if its check accepts the blank value.
-  for (const warning of blankWarnings) warn(warning);
   return checked as CheckedOptions<C>;
 }
 
-/** The options that name a target or a condition. */
-const GUARD_OPTION =
-  /^(log|topic|expect\w+|idempotencyKey|epoch|openedIndex|clusterId|dryRun|mode)$/;
+function listOptions(checks: OptionChecks): string[] {
+  return Object.keys(checks).filter((key) => !checks[key]!.isInternal);
+}
 
-/**
- * Checks an option that is present but may have no value, as after a failed lookup.
- * Returns a warning for a target or a condition, and throws for a required selector.
- */
-function checkBlankOption(
+function unknownOptionError(
   key: string,
-  value: unknown,
-  policy: OptionsPolicy,
-): string | undefined {
-  const { call, selectors, isStrict } = policy;
-  if (value !== "" && value !== null && value !== undefined) return undefined;
-  const actual = value === "" ? "an empty string" : `${value}`;
-  // Programs commonly pass undefined for a filter that they do not use.
-  const isSelector = selectors?.includes(key) &&
-    (value !== undefined || key === "log");
-  if (isSelector && requiresSelectors(policy)) {
-    const expected = key === "log" ? "the name of a topic" : "a value";
-    throw invalidArgumentError(key, { actual, expected });
-  }
-  const isGuard = !isStrict && value !== undefined && GUARD_OPTION.test(key);
-  if (!isSelector && !isGuard) return undefined;
-  return `${call} uses the default for the option "${key}", which is ${actual}`;
+  checks: OptionChecks,
+  { call, prefix = "" }: OptionsContext,
+): ProglogError {
+  const names = listOptions(checks);
+  const suggestion = findIntendedName(key, names);
+  const hint = suggestion === undefined ? "" : `did you mean "${suggestion}"? `;
+  return new ProglogError(
+    "invalid_argument",
+    `Unknown option ${quoteName(prefix + key)} for ${call}: ${hint}${
+      hint ? "The" : "the"
+    } options are ${names.join(", ")}`,
+    { details: { argument: prefix + key, ...(suggestion && { suggestion }) } },
+  );
 }
 
 /** Reports whether a value is a built-in object whose content is not in its properties. */

@@ -11,13 +11,13 @@ import {
   nonEmptyText,
   omittable,
   type OptionChecks,
+  readOptions,
   text,
   uint32,
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { ACCESS_ENUMS, createRequestId } from "../access_fields.ts";
 import { createToken, hashToken } from "../auth/tokens.ts";
-import { readOptions } from "../os/options.ts";
 import { derivePassword, SCRAM_MECHANISMS } from "../passwords.ts";
 import {
   type AccessMethod,
@@ -51,6 +51,7 @@ import {
 } from "../rpc/protobuf.ts";
 import { checkMode, isDryRun, type Mode } from "./plan.ts";
 import type { LeaderCall } from "./unary.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** The options of every change of access. */
 export interface AccessChangeOptions {
@@ -117,6 +118,7 @@ export class Access {
 
   /** Yields the selected entries. They contain no secrets. */
   async *list(filter?: AccessFilter): AsyncGenerator<AccessInfo> {
+    checkArgumentCount("access.list()", arguments, ["filter"]);
     const checked = objectOf(FILTER_CHECKS)(filter, "filter");
     for (let page = "";;) {
       const response = await this.listPage({ ...checked, page });
@@ -128,11 +130,13 @@ export class Access {
 
   /** Returns one page of entries, and the revision of the state. */
   async listPage(request?: AccessPageRequest): Promise<AccessPage> {
+    checkArgumentCount("access.listPage()", arguments, ["request"]);
     return await this.#call(LIST_ACCESS, checkPage(request, "request"));
   }
 
   /** Reports whether a subject may perform an action, and by which rule. */
   async explain(query: AccessQuery): Promise<AccessExplanation> {
+    checkArgumentCount("access.explain()", arguments, ["query"]);
     const { subject, isAllowed, reason, grant } = await this.#call(
       EXPLAIN_ACCESS,
       checkQuery(query, "query") as AccessQuery,
@@ -142,6 +146,7 @@ export class Access {
 
   /** Lists everyone who has access to one resource, through grants, files or ownership. */
   async listHolders(resource: AccessResourceInput): Promise<AccessHolders> {
+    checkArgumentCount("access.listHolders()", arguments, ["resource"]);
     const { reason, holders = [], isTruncated = false } = await this.#call(
       EXPLAIN_ACCESS,
       {
@@ -180,6 +185,7 @@ export class Access {
     changes: readonly AccessChange<SettingInfo>[],
     options?: AccessChangeOptions,
   ): Promise<AccessChangeResult<SettingInfo>> {
+    checkArgumentCount("access.change()", arguments, ["changes", "options"]);
     const { mode, ...conditions } = checkOptions(options, "options");
     return await this.#call(CHANGE_ACCESS, {
       ...conditions,
@@ -199,11 +205,12 @@ export class Access {
     entry: SettingInfo,
     options?: AccessChangeOptions,
   ): Promise<AccessChangeResult<SettingInfo>>;
-  put(
+  async put(
     entry: AccessInput<SettingInfo>,
     options?: AccessChangeOptions,
   ): Promise<AccessChangeResult<SettingInfo>> {
-    return this.change([{ operation: "put", entry }], options);
+    checkArgumentCount("access.put()", arguments, ["entry", "options"]);
+    return await this.change([{ operation: "put", entry }], options);
   }
 
   /** Removes one entry with all that belongs to it, or revokes a token or certificate. */
@@ -216,11 +223,12 @@ export class Access {
     entry: SettingInfo,
     options?: AccessChangeOptions,
   ): Promise<AccessChangeResult<SettingInfo>>;
-  remove(
+  async remove(
     entry: AccessInput<SettingInfo>,
     options?: AccessChangeOptions,
   ): Promise<AccessChangeResult<SettingInfo>> {
-    return this.change([{ operation: "remove", entry }], options);
+    checkArgumentCount("access.remove()", arguments, ["entry", "options"]);
+    return await this.change([{ operation: "remove", entry }], options);
   }
 
   /**
@@ -232,6 +240,7 @@ export class Access {
     user: NewUser,
     options?: AccessChangeOptions,
   ): Promise<CreatedUser> {
+    checkArgumentCount("access.createUser()", arguments, ["user", "options"]);
     const { subject, grants = [], roles = [], token: expiry, password } =
       checkUser(user, "user") as NewUser;
     const principal = { kind: "user", name: subject } as const;
@@ -252,11 +261,18 @@ export class Access {
   }
 
   /** Rejects every credential of a subject, even one that only files or certificates name. */
-  disableUser(
+  async disableUser(
     subject: string,
     options?: AccessChangeOptions,
   ): Promise<AccessChangeResult> {
-    return this.put({ kind: "user", subject, state: "disabled" }, options);
+    checkArgumentCount("access.disableUser()", arguments, [
+      "subject",
+      "options",
+    ]);
+    return await this.put(
+      { kind: "user", subject, state: "disabled" },
+      options,
+    );
   }
 
   /**
@@ -264,12 +280,16 @@ export class Access {
    *
    * @throws {ProglogError} `not_found` if the user does not exist.
    */
-  enableUser(
+  async enableUser(
     subject: string,
     options?: AccessChangeOptions,
   ): Promise<AccessChangeResult> {
+    checkArgumentCount("access.enableUser()", arguments, [
+      "subject",
+      "options",
+    ]);
     const entry = { kind: "user", subject, state: "enabled" } as const;
-    return this.change([{ operation: "update", entry }], options);
+    return await this.change([{ operation: "update", entry }], options);
   }
 
   /** Creates a token for a user. Only its hash is sent. */
@@ -277,6 +297,10 @@ export class Access {
     request: NewToken,
     options?: AccessChangeOptions,
   ): Promise<CreatedToken> {
+    checkArgumentCount("access.createToken()", arguments, [
+      "request",
+      "options",
+    ]);
     const token = createToken();
     const result = await this.put(
       tokenEntry(token, checkToken(request, "request")),
@@ -290,6 +314,10 @@ export class Access {
     request: { readonly subject: string; readonly password: string },
     options?: AccessChangeOptions,
   ): Promise<AccessChangeResult> {
+    checkArgumentCount("access.setPassword()", arguments, [
+      "request",
+      "options",
+    ]);
     const entries = await passwordEntries(checkPassword(request, "request"));
     return await this.change(entries.map(toPut), options);
   }
@@ -305,6 +333,7 @@ export class Access {
       readonly mode?: Mode;
     },
   ): Promise<AccessChangeResult> {
+    checkArgumentCount("access.recover()", arguments, ["request"]);
     const { mode, ...fields } = checkRecovery(request, "request");
     // A recovery changes no setting.
     return await this.#call(RECOVER_ACCESS, {
@@ -367,7 +396,6 @@ function objectOf<C extends OptionChecks>(checks: C): Check<CheckedOptions<C>> {
       call: "client.access",
       name,
       prefix: `${name}.`,
-      isStrict: true,
     });
 }
 

@@ -7,11 +7,11 @@ import {
   invalidArgumentError,
   oneOf,
   optional,
+  readOptions,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import {
   Admin,
   type FeatureLevel,
@@ -49,6 +49,7 @@ import {
   type TrimOptions,
   type TrimResult,
 } from "./plan.ts";
+import { type LogSelector, SELECTOR_CHECKS } from "./selectors.ts";
 
 /** Makes a unary call, with the routing and the retries of `policy`. */
 export type Invoke = <I extends DescMessage, O extends DescMessage>(
@@ -57,7 +58,7 @@ export type Invoke = <I extends DescMessage, O extends DescMessage>(
   request: MessageInitShape<I>,
 ) => Promise<MessageShape<O>>;
 
-const TRANSFER_CHECKS = { log: optional(text), to: optional(text) };
+const TRANSFER_CHECKS = { ...SELECTOR_CHECKS, to: optional(text) };
 const GOSSIP_KEY_CHECKS = {
   operation: oneOf([
     KeyOperation.LIST,
@@ -79,7 +80,11 @@ export class ClusterAdmin {
   }
 
   async trim(options: TrimOptions): Promise<TrimResult> {
-    const request = await toTrimRequest(options, this.#logs);
+    const request = await toTrimRequest(
+      options,
+      this.#logs,
+      (method, message) => this.#invoke(LEADER_REPEATABLE, method, message),
+    );
     let address = "";
     const onAttempt = (target: string): void => void (address = target);
     const response = await this.#invoke(
@@ -121,7 +126,6 @@ export class ClusterAdmin {
     const { operation, key = "" } = readOptions(request, GOSSIP_KEY_CHECKS, {
       call: "gossipKey()",
       name: "request",
-      isDestructive: true,
     });
     return await this.#invoke(NODE_REPEATABLE, Admin.method.gossipKey, {
       operation,
@@ -130,13 +134,16 @@ export class ClusterAdmin {
   }
 
   async transferLeader(
-    request: { log?: string; to?: string },
+    request: LogSelector & { to?: string },
   ): Promise<TransferLeaderResponse> {
-    const { log = "", to = "" } = readOptions(request, TRANSFER_CHECKS, {
-      call: "transferLeader()",
-      isWrite: true,
-      name: "request",
-    });
+    const { topic, log = topic ?? "", to = "" } = readOptions(
+      request,
+      TRANSFER_CHECKS,
+      {
+        call: "transferLeader()",
+        name: "request",
+      },
+    );
     return await this.#invoke(LEADER_ONCE, Admin.method.transferLeader, {
       log,
       to,
@@ -147,7 +154,6 @@ export class ClusterAdmin {
     const { node, mode, living } = readOptions(options, REMOVE_NODE_CHECKS, {
       call: "removeNode()",
       name: "removal",
-      isDestructive: !isDryRun(options?.mode),
     });
     const force = living === "removed";
     const request = { node, dryRun: isDryRun(mode), force };
@@ -171,8 +177,6 @@ export class ClusterAdmin {
     const { end = false, mode } = readOptions(options, DRAIN_CHECKS, {
       call: "drain()",
       name: "draining",
-      critical: ["end"],
-      isDestructive: !isDryRun(options?.mode),
     });
     const request = { end, dryRun: isDryRun(mode) };
     const response = await this.#invoke(NODE_ONCE, Admin.method.drain, request);

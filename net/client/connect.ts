@@ -14,15 +14,19 @@ import {
   callback,
   type Checks,
   flag,
+  internal,
   invalidArgumentError,
   limit,
   listOf,
   milliseconds,
   nonEmptyText,
+  omittable,
   optional,
+  readOptions,
   text,
+  whenPresent,
 } from "../../core/text/arguments.ts";
-import { readOptions, warnOnce } from "../os/options.ts";
+import { warnOnce } from "../os/options.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import type { Clock } from "../../core/env.ts";
 import type { Trace } from "../../core/trace.ts";
@@ -49,6 +53,7 @@ import {
   describeLevelRaise,
   type FeatureLevelRaise,
 } from "../../core/cluster/features/level_raise.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** Client options with explicit addresses and certificates. */
 export interface ConnectOptions extends ClientOptions {
@@ -76,8 +81,7 @@ export interface ClientOptions {
   readonly tls?: CertificateFiles | CertificatePems | CaOnlyTls | undefined;
   /**
    * A bearer token from `proglog users create`, used instead of a client
-   * certificate. It is ignored, with a warning, without TLS or with a client
-   * certificate.
+   * certificate. It needs TLS, so `tls` must have the CA and no client certificate.
    */
   readonly token?: string | undefined;
   /**
@@ -152,26 +156,25 @@ export interface ClientOptions {
 }
 
 const CLIENT_OPTION_CHECKS = {
-  addrs: optional(checkAddresses),
+  // An undefined `addrs` must not select the default cluster.
+  addrs: whenPresent("addrs", checkAddresses),
   tls: optional(checkTls),
-  // The token is validated only when it is used, because version 0.1.0 ignored
-  // a property of this name.
-  token: optional((value) => value as string),
+  token: optional(text),
   tokenFile: optional(text),
   timeoutMs: optional(milliseconds),
   messageBytesMax: optional(limit),
-  clusterId: optional(nonEmptyText),
+  clusterId: omittable(nonEmptyText),
   onUnreachable: optional(callback<(error: ProglogError) => void>()),
   onFeatureLevelRaise: optional(callback<(raise: FeatureLevelRaise) => void>()),
-  confirmFeatureLevelRaise: optional(
+  confirmFeatureLevelRaise: internal(
     callback<(raise: FeatureLevelRaise) => Promise<void>>(),
   ),
   traceparent: optional(callback<() => string | undefined>()),
-  onDial: optional(callback<() => void>()),
-  onRepeatedChange: optional(callback<() => void>()),
-  readsFromAddrs: optional(flag),
-  isAnonymous: optional(flag),
-  trace: optional((value) => value as Trace),
+  onDial: internal(callback<() => void>()),
+  onRepeatedChange: internal(callback<() => void>()),
+  readsFromAddrs: internal(flag),
+  isAnonymous: internal(flag),
+  trace: internal((value) => value as Trace),
 } satisfies Checks<ClientOptions>;
 
 /** Validates a non-empty list of addresses. Throws `invalid_argument`. */
@@ -216,17 +219,11 @@ const ANONYMOUS_FIELDS = [
  *   read.
  */
 export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
+  checkArgumentCount("createClient()", arguments, ["clientOptions"]);
   const options = readOptions(clientOptions, CLIENT_OPTION_CHECKS, {
     call: "createClient()",
-    critical: ["addrs", "tls", "clusterId"],
   });
-  // An undefined or misspelled `addrs` must not silently select the default
-  // cluster.
-  const requiresAddrs = Object.keys(clientOptions ?? {}).some((name) =>
-    name === "addrs" || !(name in CLIENT_OPTION_CHECKS)
-  );
-  const addrs = requiresAddrs ? checkAddresses(options.addrs, "addrs") : [];
-  const { timeoutMs = TIMEOUT_DEFAULT_MS } = options;
+  const { addrs = [], timeoutMs = TIMEOUT_DEFAULT_MS } = options;
   const clock = createClock();
   const isExplicit = addrs.length > 0 || options.tls !== undefined;
   let credentials = new CredentialSource(isExplicit ? options : {}, clock);

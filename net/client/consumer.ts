@@ -14,11 +14,10 @@ import {
   limit,
   oneOf,
   optional,
-  text,
+  readOptions,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { offsetAfter } from "../../core/log/record/batch_offsets.ts";
 import { selectByKey } from "../../core/log/record/key_filter.ts";
@@ -38,11 +37,10 @@ import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { OutagePolicy, type WarningListener } from "./outages.ts";
 import type { RetryEnvironment } from "./retry.ts";
+import { type LogSelector, SELECTOR_CHECKS } from "./selectors.ts";
 
 /** The options of `ProglogClient.consume` and `ProglogClient.records`. */
-export interface ConsumeRange {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
+export interface ConsumeRange extends LogSelector {
   /**
    * Where to start reading. Defaults to "offset" if `offset` is set, and
    * otherwise to "earliest", the oldest retained record.
@@ -111,7 +109,7 @@ export interface ConsumeRange {
 
 /** Validators for the fields of {@link ConsumeRange}. */
 export const RANGE_CHECKS = {
-  log: optional(text),
+  ...SELECTOR_CHECKS,
   start: optional(oneOf(STARTS)),
   offset: optional(wholeNumber),
   follow: optional(flag),
@@ -126,9 +124,9 @@ export const RANGE_CHECKS = {
   signal: optional(abortSignal),
 } satisfies Checks<ConsumeRange>;
 
-/** Validates the options of `consume`. Throws `invalid_argument`. */
-export function checkConsumeRange(range: ConsumeRange) {
-  return readOptions(range, RANGE_CHECKS, { call: "consume()", name: "range" });
+/** Validates the options of `consume` or `records`. Throws `invalid_argument`. */
+export function checkConsumeRange(range: ConsumeRange, call: string) {
+  return readOptions(range, RANGE_CHECKS, { call, name: "range" });
 }
 
 /**

@@ -7,6 +7,7 @@ import {
   type Checks,
   describeType,
   invalidArgumentError,
+  readOptions,
   text,
 } from "../../core/text/arguments.ts";
 import {
@@ -18,8 +19,8 @@ import type { CertificateMaterial } from "../../certs/material.ts";
 import { formatCertificates, parseCertificates } from "../../certs/pem.ts";
 import { readPem } from "../auth/pem_file.ts";
 import { readText } from "../os/files.ts";
-import { readOptions, warnOnce } from "../os/options.ts";
 import type { DialMaterial } from "../transport/connector.ts";
+import { ProglogError } from "../../core/errors.ts";
 
 /**
  * A client certificate, its private key and the CA certificate, each as PEM
@@ -74,15 +75,15 @@ const PEM_CHECKS = {
 export function checkTls(value: unknown, name: string): CheckedTls {
   const { cert, certFile, key, keyFile, ca, caFile } = Object(value);
   const isInlinePem = Boolean(cert || (!certFile && (key || ca)));
-  const policy = { call: "createClient()", name };
+  const context = { call: "createClient()", name };
   if ((cert ?? certFile ?? key ?? keyFile ?? undefined) === undefined) {
     return isInlinePem || (ca === "" && caFile === undefined)
-      ? readOptions(value, { ca: checkPem }, policy)
-      : readOptions(value, { caFile: text }, policy);
+      ? readOptions(value, { ca: checkPem }, context)
+      : readOptions(value, { caFile: text }, context);
   }
   return isInlinePem
-    ? readOptions(value, PEM_CHECKS, policy)
-    : readOptions(value, FILE_CHECKS, policy);
+    ? readOptions(value, PEM_CHECKS, context)
+    : readOptions(value, FILE_CHECKS, context);
 }
 
 function checkPem(value: unknown, name: string): string {
@@ -92,7 +93,7 @@ function checkPem(value: unknown, name: string): string {
 }
 
 /**
- * Reads and validates the certificates. The token is used only over TLS without a
+ * Reads and validates the certificates. A token is refused unless there is TLS without a
  * client certificate: it must not travel in plain text, and an agent ignores it
  * if a certificate identifies the caller.
  */
@@ -113,9 +114,11 @@ export function loadCredentials(
     const reason = tls === undefined
       ? "it is sent only over TLS; set tls: { caFile }"
       : "the client certificate identifies the caller; set only the CA in tls";
-    warnOnce(`createClient() ignores the token: ${reason}`, {
-      code: "PROGLOG_UNUSED_TOKEN",
-    });
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot use the token: ${reason}`,
+      { details: { argument: "token" } },
+    );
   }
   return {
     tls: tls && readOwnCertificate(tls, { use: "client", nowMs }),
@@ -130,8 +133,10 @@ function loadToken(
     return token === undefined ? undefined : checkToken(token, "token");
   }
   if (token !== undefined) {
-    warnOnce("createClient() ignores tokenFile, because token is set");
-    return checkToken(token, "token");
+    throw invalidArgumentError("token", {
+      actual: "both",
+      expected: '"token" or "tokenFile"',
+    });
   }
   const content = readText(tokenFile, { noun: "token file", kind: "tokens" });
   return checkToken(content, `token in ${tokenFile}`);

@@ -6,13 +6,15 @@ import {
   type Checks,
   describeType,
   invalidArgumentError,
+  omittable,
   oneOf,
   optional,
+  readOptions,
+  type ResultShape,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import { Consumers, type Cursor } from "../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Start } from "../service/types.ts";
 import { STARTS } from "../rpc/log_messages.ts";
@@ -24,12 +26,17 @@ import {
   type Mode,
   type Plan,
 } from "./plan.ts";
-import { rejectSurplusMode } from "./arguments.ts";
+import {
+  type CheckedSelector,
+  LOG_FILTER_CHECKS,
+  type LogSelector,
+  resolveLog,
+  SELECTOR_CHECKS,
+} from "./selectors.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** Identifies a cursor. */
-export interface CursorName {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
+export interface CursorName extends LogSelector {
   /**
    * The name of the cursor: up to 200 letters, digits and the characters
    * `._-/`.
@@ -108,7 +115,7 @@ export interface CursorPosition {
 export const SHIFT_MAX = 2 ** 31 - 1;
 
 const NAME_CHECKS = {
-  log: optional(text),
+  ...SELECTOR_CHECKS,
   cursor: text,
 } satisfies Checks<CursorName>;
 const POSITION_CHECKS = {
@@ -123,35 +130,37 @@ const PUT_CHECKS = {
 const COMMIT_CHECKS = {
   ...NAME_CHECKS,
   nextOffset: wholeNumber,
-  epoch: optional(wholeNumber),
+  epoch: omittable(wholeNumber),
 };
-const LIST_CHECKS = { log: optional(text) };
 
-/**
- * The fields of `CursorInfo` and `AffectedCursor` that are not part of a
- * cursor's name. They are ignored without a warning, so that those objects can
- * be passed wherever a cursor name is expected.
- */
-export const CURSOR_INFO_FIELDS:
-  readonly (keyof CursorInfo | keyof AffectedCursor)[] = [
+/** The results that can be passed wherever a cursor's name is expected. */
+export const CURSOR_RESULTS: readonly ResultShape[] = [{
+  marker: "lagRecords",
+  fields: [
+    "cursor",
     "nextOffset",
     "epoch",
     "holder",
     "waiting",
     "holdBytesMax",
     "committedMs",
-    "lagRecords",
     "lagBytes",
     "lagMs",
     "lagMinMs",
     "timeToLossMs",
     "lostRecords",
     "createdBy",
+  ] satisfies (keyof CursorInfo)[],
+}, {
+  marker: "repeated",
+  fields: [
+    "cursor",
+    "holder",
     "fromOffset",
     "toOffset",
     "skipped",
-    "repeated",
-  ];
+  ] satisfies (keyof AffectedCursor)[],
+}];
 
 /** Manages the cursors of a cluster. Available as `ProglogClient.cursors`. */
 export class Cursors {
@@ -181,13 +190,13 @@ export class Cursors {
       readonly holdBytesMax?: WholeNumber;
     },
   ): Promise<CursorInfo> {
+    checkArgumentCount("cursors.put()", arguments, ["options"]);
     const checked = readOptions(options, PUT_CHECKS, {
       call: "cursors.put()",
-      isWrite: true,
-      extras: CURSOR_INFO_FIELDS,
-      critical: ["holdBytesMax"],
+      results: CURSOR_RESULTS,
     });
-    const { log = "", cursor, holdBytesMax, ...position } = checked;
+    const { cursor, holdBytesMax, ...position } = checked;
+    const log = await this.#resolveLog(checked, "cursors.put()");
     return toCursorInfo(
       await this.#callLeader(Consumers.method.putCursor, {
         log,
@@ -205,10 +214,12 @@ export class Cursors {
    * @throws {ProglogError} `not_found` if the log or the cursor does not exist.
    */
   async get(name: CursorName): Promise<CursorInfo> {
-    const { log = "", cursor } = readOptions(name, NAME_CHECKS, {
+    checkArgumentCount("cursors.get()", arguments, ["name"]);
+    const { cursor, ...selector } = readOptions(name, NAME_CHECKS, {
       call: "cursors.get()",
-      extras: "all",
+      results: CURSOR_RESULTS,
     });
+    const log = await this.#resolveLog(selector, "cursors.get()");
     const { method } = Consumers;
     return toCursorInfo(
       await this.#callLeader(method.getCursor, { log, name: cursor }),
@@ -219,13 +230,15 @@ export class Cursors {
    * Yields the cursors of `options.log`, or by default of all logs that the
    * caller may consume, ordered by log and cursor name.
    */
-  async *list(options: { log?: string } = {}): AsyncGenerator<CursorInfo> {
-    const { log } = readOptions(options, LIST_CHECKS, {
+  async *list(options: LogSelector = {}): AsyncGenerator<CursorInfo> {
+    checkArgumentCount("cursors.list()", arguments, ["options"]);
+    const filter = readOptions(options, LOG_FILTER_CHECKS, {
       call: "cursors.list()",
-      extras: ["cursor", ...CURSOR_INFO_FIELDS],
+      results: CURSOR_RESULTS,
     });
+    const log = await this.#resolveLog(filter, "cursors.list()");
     for (let page = "";;) {
-      const request = { ...(log !== undefined && { log }), page };
+      const request = { ...(log !== "" && { log }), page };
       const response = await this.#callLeader(
         Consumers.method.listCursors,
         request,
@@ -251,16 +264,13 @@ export class Cursors {
       readonly epoch?: WholeNumber;
     },
   ): Promise<void> {
-    rejectSurplusMode(arguments[1], "cursors.commit()");
+    checkArgumentCount("cursors.commit()", arguments, ["options"]);
     const checked = readOptions(options, COMMIT_CHECKS, {
       call: "cursors.commit()",
-      keepsData: true,
-      selectors: ["log"],
-      extras: CURSOR_INFO_FIELDS,
-      critical: ["epoch"],
-      isDestructive: true,
+      results: CURSOR_RESULTS,
     });
-    const { log = "", cursor, nextOffset, epoch = 0 } = checked;
+    const { cursor, nextOffset, epoch = 0 } = checked;
+    const log = await this.#resolveLog(checked, "cursors.commit()");
     await this.#callLeader(Consumers.method.commit, {
       log,
       name: cursor,
@@ -280,18 +290,17 @@ export class Cursors {
     options: CursorName & CursorPosition,
     mode: Mode = "do",
   ): Promise<Plan> {
+    checkArgumentCount("cursors.reset()", arguments, ["options", "mode"]);
     const checked = readOptions(
       options,
       { ...NAME_CHECKS, ...POSITION_CHECKS },
       {
         call: "cursors.reset()",
-        selectors: ["log"],
-        extras: CURSOR_INFO_FIELDS,
-        critical: ["start", "offset"],
-        isDestructive: !isDryRun(mode),
+        results: CURSOR_RESULTS,
       },
     );
-    const { log = "", cursor, ...position } = checked;
+    const { cursor, ...position } = checked;
+    const log = await this.#resolveLog(checked, "cursors.reset()");
     const { plan } = await this.#callLeader(Consumers.method.reset, {
       log,
       name: cursor,
@@ -314,16 +323,16 @@ export class Cursors {
     options: CursorName & { readonly by: number },
     mode: Mode = "do",
   ): Promise<Plan> {
+    checkArgumentCount("cursors.shift()", arguments, ["options", "mode"]);
     const dryRun = isDryRun(mode);
-    const { log = "", cursor, by } = readOptions(options, {
+    const { cursor, by, ...selector } = readOptions(options, {
       ...NAME_CHECKS,
       by: checkShift,
     }, {
       call: "cursors.shift()",
-      extras: CURSOR_INFO_FIELDS,
-      selectors: ["log"],
-      isDestructive: !dryRun,
+      results: CURSOR_RESULTS,
     });
+    const log = await this.#resolveLog(selector, "cursors.shift()");
     const call = dryRun ? this.#callLeader : this.#callLeaderOnce;
     const request = { log, name: cursor, by, dryRun };
     return fromWirePlan((await call(Consumers.method.shift, request)).plan);
@@ -336,18 +345,22 @@ export class Cursors {
    * @returns What the deletion changed, or would change.
    */
   async delete(name: CursorName, mode: Mode = "do"): Promise<Plan> {
+    checkArgumentCount("cursors.delete()", arguments, ["name", "mode"]);
     const dryRun = isDryRun(mode);
-    const { log = "", cursor } = readOptions(name, NAME_CHECKS, {
+    const { cursor, ...selector } = readOptions(name, NAME_CHECKS, {
       call: "cursors.delete()",
-      selectors: ["log"],
-      extras: "all",
-      isDestructive: !dryRun,
+      results: CURSOR_RESULTS,
     });
+    const log = await this.#resolveLog(selector, "cursors.delete()");
     const { method } = Consumers;
     const request = { log, name: cursor, dryRun };
     return fromWirePlan(
       (await this.#callLeader(method.deleteCursor, request)).plan,
     );
+  }
+
+  #resolveLog(selector: CheckedSelector, call: string): Promise<string> {
+    return resolveLog(this.#callLeader, selector, { call });
   }
 }
 

@@ -4,7 +4,6 @@ import {
   type Checks,
   oneOf,
   optional,
-  text,
 } from "../../core/text/arguments.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { normalizeHeader } from "../../core/log/record/record.ts";
@@ -13,14 +12,10 @@ import type { GetResponse } from "../rpc/gen/log/v1/log_pb.ts";
 import { CONSISTENCIES } from "../rpc/log_messages.ts";
 import type { Consistency, Withheld } from "../service/types.ts";
 import type { LogRecord } from "./records.ts";
+import { type LogSelector, SELECTOR_CHECKS } from "./selectors.ts";
 
-/** The options of {@link ProglogClient.get}. */
-export interface GetOptions {
-  /**
-   * The name of a compacted log. Defaults to "default". The name of a topic
-   * selects all its partitions.
-   */
-  readonly log?: string;
+/** The options of {@link ProglogClient.get}. A topic's name selects all its partitions. */
+export interface GetOptions extends LogSelector {
   /**
    * The consistency level. Defaults to "linearizable", which observes every
    * acknowledged record that no open Kafka transaction withholds. With "local",
@@ -43,7 +38,7 @@ export interface FoundRecord extends LogRecord {
 
 /** Validators for the fields of {@link GetOptions}. */
 export const GET_CHECKS = {
-  log: optional(text),
+  ...SELECTOR_CHECKS,
   consistency: optional(oneOf(CONSISTENCIES)),
   onWithheld: optional(callback<(count: number) => void>()),
 } satisfies Checks<GetOptions>;

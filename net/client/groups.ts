@@ -6,15 +6,16 @@ import {
   listOf,
   mapOf,
   nonEmptyText,
+  omittable,
   oneOf,
   optional,
+  readOptions,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
 import { toAge } from "../../core/timing/age.ts";
-import { readOptions } from "../os/options.ts";
 import {
   type GroupInfo as WireGroup,
   type GroupMember as WireMember,
@@ -31,6 +32,7 @@ import type { MessageInitShape } from "../rpc/protobuf.ts";
 import { checkShift, type CursorPosition } from "./cursors.ts";
 import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
 import type { LeaderCall } from "./unary.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** A consumer group, as reported by the leader. */
 export interface GroupInfo {
@@ -231,9 +233,18 @@ const FILTER_CHECKS = {
   topic: optional(nonEmptyText),
 } satisfies Checks<GroupFilter>;
 
+/** A filter that is null or empty must not widen a deletion. */
+const DELETE_CHECKS = {
+  names: omittable(listOf(text)),
+  prefix: omittable(nonEmptyText),
+  owner: omittable(nonEmptyText),
+  idleMs: omittable(wholeNumber),
+  topic: omittable(nonEmptyText),
+} satisfies Checks<GroupFilter>;
+
 const RESET_CHECKS = {
-  topics: optional(listOf(text)),
-  partitions: optional(listOf(checkPartition)),
+  topics: omittable(listOf(nonEmptyText)),
+  partitions: omittable(listOf(checkPartition)),
   start: optional(oneOf(STARTS)),
   offset: optional(wholeNumber),
 } satisfies Checks<GroupReset>;
@@ -263,6 +274,7 @@ export class Groups {
 
   /** Yields the matching groups with their lag in each topic, ordered by name. */
   async *list(filter: GroupFilter = {}): AsyncGenerator<GroupInfo> {
+    checkArgumentCount("groups.list()", arguments, ["filter"]);
     const { idleMs = 0, ...checked } = readOptions(filter, FILTER_CHECKS, {
       call: "groups.list()",
       name: "filter",
@@ -285,6 +297,7 @@ export class Groups {
    * @throws {ProglogError} `not_found` if the group does not exist.
    */
   async describe(name: string): Promise<GroupInfo> {
+    checkArgumentCount("groups.describe()", arguments, ["name"]);
     const request = { name: text(name, "name") };
     return toGroupInfo(
       await this.#callLeader(Service.method.describe, request),
@@ -303,15 +316,14 @@ export class Groups {
     reset: GroupReset,
     mode: Mode = "do",
   ): Promise<GroupResetResult> {
+    checkArgumentCount("groups.reset()", arguments, ["name", "reset", "mode"]);
     const dryRun = isDryRun(mode);
     const { topics, partitions, start, offset } = readOptions(
       reset,
       RESET_CHECKS,
       {
         call: "groups.reset()",
-        selectors: ["topics", "partitions"],
         name: "reset",
-        isDestructive: !dryRun,
       },
     );
     // In a request, an empty list means all.
@@ -347,12 +359,11 @@ export class Groups {
     shift: GroupShift,
     mode: Mode = "do",
   ): Promise<GroupResetResult> {
+    checkArgumentCount("groups.shift()", arguments, ["name", "shift", "mode"]);
     const dryRun = isDryRun(mode);
     const { topics, partitions, by } = readOptions(shift, SHIFT_CHECKS, {
       call: "groups.shift()",
-      selectors: ["topics", "partitions"],
       name: "shift",
-      isDestructive: !dryRun,
     });
     if (topics?.length === 0) throw emptyListError("topics");
     if (partitions?.length === 0) throw emptyListError("partitions");
@@ -379,6 +390,7 @@ export class Groups {
     configs: Readonly<Record<string, string>>,
     mode: Mode = "do",
   ): Promise<Record<string, string>> {
+    checkArgumentCount("groups.set()", arguments, ["name", "configs", "mode"]);
     const { SET, DELETE } = ConfigOperation;
     const response = await this.#callLeader(Service.method.configure, {
       name: text(name, "name"),
@@ -398,12 +410,11 @@ export class Groups {
    * @throws {ProglogError} `not_found` if one of `names` does not exist.
    */
   async delete(filter: GroupFilter, mode: Mode = "do"): Promise<DeletedGroups> {
+    checkArgumentCount("groups.delete()", arguments, ["filter", "mode"]);
     const dryRun = isDryRun(mode);
-    const { idleMs = 0, ...checked } = readOptions(filter, FILTER_CHECKS, {
+    const { idleMs = 0, ...checked } = readOptions(filter, DELETE_CHECKS, {
       call: "groups.delete()",
-      selectors: ["names", "prefix", "owner", "topic", "idleMs"],
       name: "filter",
-      isDestructive: !dryRun,
     });
     if (checked.names?.length === 0) {
       return { deletedCount: 0, deleted: [], activeCount: 0, active: [] };

@@ -14,16 +14,10 @@ import {
   listOf,
   omittable,
   optional,
+  readOptions,
 } from "../../core/text/arguments.ts";
 import { sleep } from "../../core/timing/time.ts";
-import { readOptions } from "../os/options.ts";
 import type { TransactNewJob } from "../rpc/types.ts";
-import {
-  checkAddArguments,
-  checkExtraArguments,
-  checkNotLocal,
-  isArrayCallback,
-} from "./extra_arguments.ts";
 import type { Job, JobDoneOptions } from "./job.ts";
 import type {
   JobChanges,
@@ -60,6 +54,7 @@ import {
   WORK_CHECKS,
   type WorkOptions,
 } from "./work.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** Maximum time for which one request waits for a job to finish. */
 const WAIT_MAX_MS = 30_000;
@@ -173,7 +168,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
     const { queue = QUEUE_NAME_DEFAULT } = readOptions(
       options,
       JOB_QUEUE_CHECKS,
-      strict("queue()"),
+      { call: "queue()" },
     );
     this.#deps = deps;
     this.#options = { ...options };
@@ -188,6 +183,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
    * so once, and again after a failure or after a call has found the queue deleted.
    */
   open(): Promise<void> {
+    checkArgumentCount("queue.open()", arguments, []);
     return this.#opened ??= this.#queues.openThroughRestart({
       ...this.#options,
       topic: this.#topic,
@@ -208,7 +204,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
    *   delays, as that of a share group does by default.
    */
   async add(data: Data, options: AddOptions = {}): Promise<string> {
-    checkAddArguments("queue.add()", arguments);
+    checkArgumentCount("queue.add()", arguments, ["data", "options"]);
     const job = this.#encodeJob(data, options, "queue.add()");
     await this.#addJobs([job]);
     return job.id;
@@ -219,7 +215,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
    * had to send it again. It needs agents of version 0.9.0 or later.
    */
   async tryAdd(data: Data, options: AddOptions = {}): Promise<AddResult> {
-    checkAddArguments("queue.tryAdd()", arguments);
+    checkArgumentCount("queue.tryAdd()", arguments, ["data", "options"]);
     const job = this.#encodeJob(data, options, "queue.tryAdd()");
     const [result] = await this.#tryAddJobs([job]);
     return result!;
@@ -230,7 +226,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
    * 1,000 jobs or 512 KiB, the jobs of later calls may be stored between them.
    */
   async addBulk(jobs: readonly NewJob<Data>[]): Promise<string[]> {
-    checkExtraArguments("queue.addBulk()", arguments, ["jobs"]);
+    checkArgumentCount("queue.addBulk()", arguments, ["jobs"]);
     const encoded = this.#encodeJobs(jobs, "queue.addBulk()");
     await this.#addJobs(encoded);
     return encoded.map(({ id }) => id);
@@ -238,7 +234,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /** Like `addBulk`, but reports for each job whether it was added, as `tryAdd` does. */
   async tryAddBulk(jobs: readonly NewJob<Data>[]): Promise<AddResult[]> {
-    checkExtraArguments("queue.tryAddBulk()", arguments, ["jobs"]);
+    checkArgumentCount("queue.tryAddBulk()", arguments, ["jobs"]);
     return await this.#tryAddJobs(this.#encodeJobs(jobs, "queue.tryAddBulk()"));
   }
 
@@ -248,7 +244,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
    * Such an ID stays in use for 24 hours after its add, unless `replace` takes it.
    */
   async get(id: JobId): Promise<JobStatus<Data, Result> | undefined> {
-    checkExtraArguments("queue.get()", arguments, ["id"]);
+    checkArgumentCount("queue.get()", arguments, ["id"]);
     const checked = jobId(id, "id");
     return await this.#whenOpen(() => this.#lookUp(checked)).catch(
       (error) => {
@@ -268,13 +264,13 @@ export class JobQueue<Data = unknown, Result = unknown> {
     id: JobId,
     options: { readonly signal?: AbortSignal } = {},
   ): Promise<Result> {
-    checkExtraArguments("queue.waitFor()", arguments, ["id", "options"]);
+    checkArgumentCount("queue.waitFor()", arguments, ["id", "options"]);
     const checked = jobId(id, "id");
     const checks = { signal: optional(abortSignal) };
     const { signal = new AbortController().signal } = readOptions(
       options,
       checks,
-      strict("queue.waitFor()"),
+      { call: "queue.waitFor()" },
     );
     const waitMs = Math.ceil(Math.min(this.#deps.timeoutMs / 2, WAIT_MAX_MS));
     const policy = { ...this.#deps, signal, onWait: () => undefined };
@@ -305,7 +301,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
    * @throws {ProglogError} `conflict` if the job is open but cannot be canceled.
    */
   async cancel(id: JobId): Promise<boolean> {
-    checkExtraArguments("queue.cancel()", arguments, ["id"]);
+    checkArgumentCount("queue.cancel()", arguments, ["id"]);
     const selection = { ...this.#select(id), drop: true };
     return await this.#changeJob(id, {
       action: "cancel",
@@ -324,12 +320,12 @@ export class JobQueue<Data = unknown, Result = unknown> {
     id: JobId,
     options: QueueRetryOptions<Data> = {},
   ): Promise<boolean> {
-    checkExtraArguments("queue.retry()", arguments, ["id", "options"]);
+    checkArgumentCount("queue.retry()", arguments, ["id", "options"]);
     const checks = { data: omittable(encodeJson) };
     const { data: value } = readOptions(
-      isArrayCallback(arguments) ? {} : options,
+      options,
       checks,
-      strict("queue.retry()"),
+      { call: "queue.retry()" },
     );
     const selection = {
       ...this.#select(id),
@@ -354,7 +350,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
     ) => Result | void | Promise<Result | void>,
     options: QueueWorkOptions<Data, Result> = {},
   ): QueueWorker {
-    checkExtraArguments("queue.work()", arguments, ["handler", "options"]);
+    checkArgumentCount("queue.work()", arguments, ["handler", "options"]);
     callback()(handler, "handler");
     const { concurrency, worker, leaseMs, jobTimeoutMs, signal, onWarning } =
       WORK_CHECKS;
@@ -368,7 +364,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
       fallbackQueues: optional(
         listOf((queue, name) => this.#readFallback(queue, name)),
       ),
-    }, strict("queue.work()"));
+    }, { call: "queue.work()" });
     const { fallbackQueues: _, ...workOptions } = { ...options };
     const work = new Work(
       this.#deps,
@@ -395,7 +391,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /** Creates or replaces a schedule. Any number of processes may declare the same one. */
   async schedule(id: JobId, schedule: Schedule<Data>): Promise<ScheduleChange> {
-    checkExtraArguments("queue.schedule()", arguments, ["id", "schedule"]);
+    checkArgumentCount("queue.schedule()", arguments, ["id", "schedule"]);
     return await this.#whenOpen(() =>
       this.#queues.putSchedule(this.#topic, id, schedule)
     );
@@ -403,7 +399,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /** Deletes a schedule, and reports whether it existed. Its jobs remain. */
   async unschedule(id: JobId): Promise<boolean> {
-    checkExtraArguments("queue.unschedule()", arguments, ["id"]);
+    checkArgumentCount("queue.unschedule()", arguments, ["id"]);
     return await this.#whenOpen(() =>
       this.#queues.deleteSchedule(this.#topic, id)
     );
@@ -411,20 +407,21 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /** Adds one job of a schedule now, and returns the job's ID. See `Queues.runSchedule`. */
   async runSchedule(id: JobId): Promise<string> {
-    checkExtraArguments("queue.runSchedule()", arguments, ["id"]);
+    checkArgumentCount("queue.runSchedule()", arguments, ["id"]);
     return await this.#whenOpen(() =>
       this.#queues.runSchedule(this.#topic, id)
     );
   }
 
   /** Returns the schedules, ordered by ID. */
-  schedules(): Promise<ScheduleInfo[]> {
-    return this.#whenOpen(() => this.#queues.schedules(this.#topic));
+  async schedules(): Promise<ScheduleInfo[]> {
+    checkArgumentCount("queue.schedules()", arguments, []);
+    return await this.#whenOpen(() => this.#queues.schedules(this.#topic));
   }
 
   /** Stops the assignment of jobs to all workers. Running jobs finish. */
   async pause(): Promise<QueuePauseResult> {
-    checkNotLocal("queue.pause()", arguments);
+    checkArgumentCount("queue.pause()", arguments, []);
     return await this.#whenOpen(() =>
       this.#queues.pause({ topic: this.#topic, queue: this.#queue })
     );
@@ -432,7 +429,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /** Ends a pause. */
   async resume(): Promise<QueuePauseResult> {
-    checkNotLocal("queue.resume()", arguments);
+    checkArgumentCount("queue.resume()", arguments, []);
     return await this.#whenOpen(() =>
       this.#queues.resume({ topic: this.#topic, queue: this.#queue })
     );
@@ -440,7 +437,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   #encodeJob(data: Data, options: AddOptions, call: string): TransactNewJob {
     return this.#toQueueJob({
-      ...readOptions(options, ADD_CHECKS, strict(call)),
+      ...readOptions(options, ADD_CHECKS, { call }),
       data: encodeJson(data, "data"),
       value: undefined,
       headers: undefined,
@@ -449,8 +446,8 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   #encodeJobs(jobs: readonly NewJob<Data>[], call: string): TransactNewJob[] {
     return listOf((job, name) => {
-      const policy = { ...strict(call), name, prefix: `${name}.` };
-      return this.#toQueueJob(readOptions(job, NEW_JOB_CHECKS, policy));
+      const context = { call, name, prefix: `${name}.` };
+      return this.#toQueueJob(readOptions(job, NEW_JOB_CHECKS, context));
     })(jobs, "jobs");
   }
 
@@ -572,11 +569,6 @@ export class JobQueue<Data = unknown, Result = unknown> {
       ...(job.dueMs !== undefined && { dueMs: job.dueMs }),
     };
   }
-}
-
-/** Returns the policy under which an unknown option is an error. */
-function strict(call: string): { call: string; isStrict: true } {
-  return { call, isStrict: true };
 }
 
 function isUnknownJob(error: unknown): boolean {

@@ -13,6 +13,7 @@ import {
   omittable,
   oneOf,
   optional,
+  type ResultShape,
   text,
   uint32,
   type WholeNumber,
@@ -29,6 +30,7 @@ import {
   JobState as WireState,
 } from "../rpc/gen/proglog/v1/queues_pb.ts";
 import { type JobId, jobId } from "./new_jobs.ts";
+import { type LogSelector, SELECTOR_CHECKS } from "./selectors.ts";
 
 /**
  * The state of a job that is open or dead.
@@ -117,9 +119,7 @@ export interface JobInfo {
 }
 
 /** Selects the jobs that `Queues.jobs` lists. */
-export interface JobFilter {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
+export interface JobFilter extends LogSelector {
   /** The name of the queue. */
   readonly queue: string;
   /**
@@ -130,9 +130,7 @@ export interface JobFilter {
 }
 
 /** Identifies the job that `Queues.job` returns. */
-export interface JobLookup {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
+export interface JobLookup extends LogSelector {
   /** The name of the queue. */
   readonly queue: string;
   /** The offset of the job in its log. */
@@ -145,7 +143,7 @@ export interface JobLookup {
   readonly isLetter?: boolean;
 }
 
-/** Identifies a job by its ID. `log` names its topic. */
+/** Identifies a job by its ID. `topic` or `log` names its topic. */
 export interface JobIdLookup extends Omit<JobLookup, "offset" | "isLetter"> {
   /** The ID of the job. */
   readonly id: JobId;
@@ -153,15 +151,13 @@ export interface JobIdLookup extends Omit<JobLookup, "offset" | "isLetter"> {
   readonly isResumed?: boolean;
 }
 
-/** A selection of jobs by their IDs instead of offsets. `log` names their topic. */
+/** A selection of jobs by their IDs instead of offsets. `topic` or `log` names their topic. */
 export type ByIds<Selection> = Omit<Selection, "offsets" | "isLetter"> & {
   readonly ids: readonly JobId[];
 };
 
 /** Selects jobs to retry or discard. */
-export interface JobSelection {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
+export interface JobSelection extends LogSelector {
   /** The name of the queue. */
   readonly queue: string;
   /** The offsets of the jobs in their log. */
@@ -263,16 +259,40 @@ export const UNFINISHED_JOB_STATES: readonly UnfinishedJobState[] = [
   "dead",
 ];
 
+/** A {@link JobInfo}, which together with its queue can be passed as a job's name. */
+export const JOB_INFO: ResultShape = {
+  marker: "valueBytes",
+  fields: [
+    "state",
+    "attempts",
+    "reason",
+    "dueMs",
+    "worker",
+    "appendTimeMs",
+    "letter",
+    "record",
+    "id",
+    "result",
+    "stack",
+    "finishedMs",
+    "isCanceled",
+    "earlierAttempts",
+    "isForeign",
+    "isReplaced",
+    "hasRetryTime",
+  ] satisfies (keyof JobInfo)[],
+};
+
 /** Validators for the fields of {@link JobFilter}. */
 export const JOB_FILTER_CHECKS = {
-  log: optional(text),
+  ...SELECTOR_CHECKS,
   queue: text,
   state: optional(oneOf([...UNFINISHED_JOB_STATES, "done"])),
 } satisfies Checks<JobFilter>;
 
 /** Validators for the fields of {@link JobLookup}. */
 export const JOB_LOOKUP_CHECKS = {
-  log: optional(text),
+  ...SELECTOR_CHECKS,
   queue: text,
   offset: omittable(wholeNumber),
   id: omittable(jobId),

@@ -12,13 +12,14 @@ import {
   flag,
   limit,
   mapOf,
+  nonEmptyText,
   optional,
-  type OptionsPolicy,
+  readOptions,
+  type ResultShape,
   text,
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
-import { readOptions } from "../os/options.ts";
 import {
   type Compaction as WireCompaction,
   type LogInfo as WireLog,
@@ -27,7 +28,7 @@ import {
 import { Topics } from "../rpc/gen/proglog/v1/topics_pb.ts";
 import type { LeaderCall } from "./unary.ts";
 import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
-import { deletionTarget, logName, rejectSurplusMode } from "./arguments.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /**
  * The retention limits of a log. A record that exceeds either limit is deleted.
@@ -83,25 +84,24 @@ const CHANGES_CHECKS = {
   compact: optional(flag),
   ...mapClientDurations(() => optional(wholeNumber)),
 } satisfies Checks<LogChanges>;
-/**
- * The fields of `LogInfo` that are not settings. They are ignored without a
- * warning, so that one log's description can be passed as the settings of
- * another.
- */
-const LOG_INFO_FIELDS: readonly (keyof LogInfo)[] = [
-  "name",
-  "id",
-  "lowestOffset",
-  "nextOffset",
-  "stableOffset",
-  "sizeBytes",
-  "appendedMs",
-  "createdMs",
-  "createdBy",
-  "topic",
-  "partition",
-  "partitionCount",
-];
+
+/** A `LogInfo`, which can be passed as the settings of another log. */
+const LOG_INFO: ResultShape = {
+  marker: "lowestOffset",
+  fields: [
+    "name",
+    "id",
+    "nextOffset",
+    "stableOffset",
+    "sizeBytes",
+    "appendedMs",
+    "createdMs",
+    "createdBy",
+    "topic",
+    "partition",
+    "partitionCount",
+  ] satisfies (keyof LogInfo)[],
+};
 
 const LIST_CHECKS = { prefix: optional(text) };
 
@@ -184,10 +184,11 @@ export class Logs {
    * @throws {ProglogError} `already_exists` if a log has this name.
    */
   async create(name: string, changes: LogChanges = {}): Promise<LogInfo> {
+    checkArgumentCount("logs.create()", arguments, ["name", "changes"]);
     const request = {
-      name: logName(name, "name"),
+      name: nonEmptyText(name, "name"),
       settings: toWireSettings(
-        checkChanges(changes, { call: "logs.create()" }),
+        checkChanges(changes, "logs.create()"),
       ),
     };
     const response = await this.#callLeader(Service.method.create, request);
@@ -201,7 +202,8 @@ export class Logs {
    * "create" permission.
    */
   async ensure(name: string, changes: LogChanges = {}): Promise<LogInfo> {
-    checkChanges(changes, { call: "logs.ensure()" });
+    checkArgumentCount("logs.ensure()", arguments, ["name", "changes"]);
+    checkChanges(changes, "logs.ensure()");
     try {
       return await this.describe(name);
     } catch (error) {
@@ -220,6 +222,7 @@ export class Logs {
    * set, only names that start with it are listed.
    */
   async *list(options: { prefix?: string } = {}): AsyncGenerator<LogInfo> {
+    checkArgumentCount("logs.list()", arguments, ["options"]);
     const { prefix = "" } = readOptions(options, LIST_CHECKS, {
       call: "logs.list()",
     });
@@ -239,7 +242,8 @@ export class Logs {
    *   suggests a similar name if there is one.
    */
   async describe(name: string): Promise<LogInfo> {
-    const request = { name: logName(name, "name") };
+    checkArgumentCount("logs.describe()", arguments, ["name"]);
+    const request = { name: nonEmptyText(name, "name") };
     return toLogInfo(await this.#callLeader(Service.method.describe, request));
   }
 
@@ -255,12 +259,10 @@ export class Logs {
     changes: LogChanges,
     mode: Mode = "do",
   ): Promise<AlteredLog> {
-    const checked = checkChanges(changes, {
-      call: "logs.alter()",
-      isDestructive: !isDryRun(mode),
-    });
+    checkArgumentCount("logs.alter()", arguments, ["name", "changes", "mode"]);
+    const checked = checkChanges(changes, "logs.alter()");
     const request = {
-      name: deletionTarget(name, "name", mode),
+      name: nonEmptyText(name, "name"),
       settings: toWireSettings(checked),
       defaultBytes: checked.retentionBytes === "default",
       defaultMs: checked.retentionMs === "default",
@@ -278,10 +280,10 @@ export class Logs {
    *   `already_exists` if `newName` is taken.
    */
   async rename(name: string, newName: string): Promise<LogInfo> {
-    rejectSurplusMode(arguments[2], "logs.rename()");
+    checkArgumentCount("logs.rename()", arguments, ["name", "newName"]);
     const request = {
-      name: logName(name, "name"),
-      newName: logName(newName, "newName"),
+      name: nonEmptyText(name, "name"),
+      newName: nonEmptyText(newName, "newName"),
     };
     return toLogInfo(await this.#callLeader(Service.method.rename, request));
   }
@@ -294,8 +296,9 @@ export class Logs {
    * @throws {ProglogError} `not_found` if the log does not exist.
    */
   async delete(name: string, mode: Mode = "do"): Promise<Plan> {
+    checkArgumentCount("logs.delete()", arguments, ["name", "mode"]);
     const request = {
-      name: deletionTarget(name, "name", mode),
+      name: nonEmptyText(name, "name"),
       dryRun: isDryRun(mode),
     };
     const response = await this.#callLeader(Service.method.delete, request);
@@ -311,8 +314,9 @@ export class Logs {
    * @throws {ProglogError} `not_found` if the topic does not exist.
    */
   async deleteTopic(name: string, mode: Mode = "do"): Promise<Plan> {
+    checkArgumentCount("logs.deleteTopic()", arguments, ["name", "mode"]);
     const request = {
-      name: deletionTarget(name, "name", mode),
+      name: nonEmptyText(name, "name"),
       dryRun: isDryRun(mode),
       wholeTopic: true,
     };
@@ -327,7 +331,10 @@ export class Logs {
   async getStreamBase(
     name: string,
   ): Promise<{ lowestOffset: number; state: Uint8Array }> {
-    const request = { name: logName(name, "name"), includeStreamBase: true };
+    const request = {
+      name: nonEmptyText(name, "name"),
+      includeStreamBase: true,
+    };
     const log = await this.#callLeader(Service.method.describe, request);
     return {
       lowestOffset: Number(log.lowestOffset),
@@ -350,13 +357,11 @@ export class Logs {
   }
 }
 
-function checkChanges(changes: LogChanges, policy: OptionsPolicy<never>) {
+function checkChanges(changes: LogChanges, call: string) {
   return readOptions(changes, CHANGES_CHECKS, {
-    ...policy,
+    call,
     name: "changes",
-    isWrite: true,
-    extras: LOG_INFO_FIELDS,
-    critical: ["retentionBytes", "retentionMs"],
+    results: [LOG_INFO],
   });
 }
 

@@ -309,3 +309,4 @@ export type {
   Trimmed,
   Trimming,
 } from "./deprecated.ts";
+export type { LogSelector, WithTopic } from "./selectors.ts";

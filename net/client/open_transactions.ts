@@ -1,12 +1,12 @@
 /** Lists and aborts the open transactions of Kafka producers. */
 import {
   type Checks,
-  optional,
+  omittable,
+  readOptions,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import {
   type OpenTransaction,
   Transactions,
@@ -19,7 +19,7 @@ import {
   type Plan,
 } from "./plan.ts";
 import type { LeaderCall } from "./unary.ts";
-import { rejectSurplusMode } from "./arguments.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** An open transaction of a Kafka producer. */
 export interface OpenTransactionInfo {
@@ -67,7 +67,7 @@ export interface AbortedTransaction {
 
 const ABORT_CHECKS = {
   id: text,
-  openedIndex: optional(wholeNumber),
+  openedIndex: omittable(wholeNumber),
   mode: checkMode,
 } satisfies Checks<AbortTransactionOptions>;
 
@@ -90,6 +90,7 @@ export class OpenTransactions {
 
   /** Yields the open transactions, oldest first. */
   async *list(): AsyncGenerator<OpenTransactionInfo> {
+    checkArgumentCount("transactions.list()", arguments, []);
     for (let page = "";;) {
       const response = await this.#callLeader(
         Transactions.method.listTransactions,
@@ -107,12 +108,10 @@ export class OpenTransactions {
    * @throws {ProglogError} `not_found` if the transaction is not open.
    */
   async abort(options: AbortTransactionOptions): Promise<AbortedTransaction> {
-    rejectSurplusMode(arguments[1], "transactions.abort()");
+    checkArgumentCount("transactions.abort()", arguments, ["options"]);
     const dryRun = isDryRun(options?.mode);
     const { id, openedIndex = 0 } = readOptions(options, ABORT_CHECKS, {
       call: "transactions.abort()",
-      critical: ["openedIndex"],
-      isDestructive: !dryRun,
     });
     const call = dryRun ? this.#callLeader : this.#callLeaderOnce;
     const { transaction, plan } = await call(

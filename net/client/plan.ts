@@ -9,15 +9,17 @@ import {
   describeType,
   flag,
   invalidArgumentError,
+  nonEmptyText,
   omittable,
   oneOf,
   optional,
+  readOptions,
   text,
   uint32,
+  whenPresent,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import {
   type AffectedCursor as WireCursor,
   type Plan as WirePlan,
@@ -25,6 +27,8 @@ import {
   type VoterSet,
 } from "../rpc/gen/proglog/v1/plan_pb.ts";
 import { create } from "../rpc/protobuf.ts";
+import { type LeaderCall } from "./unary.ts";
+import { type LogSelector, resolveLog, SELECTOR_CHECKS } from "./selectors.ts";
 
 /**
  * Whether to apply a change ("do") or only to report its effect ("dry_run").
@@ -32,7 +36,7 @@ import { create } from "../rpc/protobuf.ts";
 export type Mode = "do" | "dry_run";
 
 /** Validates an optional {@link Mode}. */
-export const checkMode = optional(oneOf<Mode>(["do", "dry_run"]));
+export const checkMode = omittable(oneOf<Mode>(["do", "dry_run"]));
 
 /**
  * Reports whether a mode is "dry_run". Throws `invalid_argument` for an unknown
@@ -134,10 +138,8 @@ export const REMOVE_NODE_CHECKS = {
   living: optional(oneOf(["refused", "removed"])),
 } satisfies Checks<RemoveNodeOptions>;
 
-/** The options of `ProglogClient.trim`. */
-export interface TrimOptions {
-  /** The name of the log. */
-  readonly log: string;
+/** The options of `ProglogClient.trim`. It needs `log` or `topic`. */
+export interface TrimOptions extends LogSelector {
   /**
    * Records below this offset, or appended before this time, are deleted. "latest"
    * deletes all records that no open transaction withholds.
@@ -153,10 +155,10 @@ export interface TrimOptions {
 }
 
 const TRIM_CHECKS = {
-  log: text,
+  ...SELECTOR_CHECKS,
   before: (value: unknown, name: string): number | Date | "latest" =>
     value === "latest" ? value : checkOffsetOrDate(value, name),
-  expectLogId: omittable(uint32),
+  expectLogId: whenPresent("expectLogId", uint32),
   mode: checkMode,
 } satisfies Checks<TrimOptions>;
 
@@ -171,14 +173,18 @@ export async function toTrimRequest(
       log: string,
     ): Promise<{ stableOffset?: number; nextOffset: number }>;
   },
+  callLeader: LeaderCall,
 ) {
   const checked = readOptions(options, TRIM_CHECKS, {
     call: "trim()",
-    selectors: ["log"],
     name: "trimming",
-    isDestructive: !isDryRun(options?.mode),
   });
-  const { log, mode, expectLogId = 0 } = checked;
+  const { mode, expectLogId = 0 } = checked;
+  nonEmptyText(checked.log ?? checked.topic, "log");
+  const log = await resolveLog(callLeader, checked, {
+    call: "trim()",
+    topicCall: "client.topic(name).trim()",
+  });
   let { before } = checked;
   if (before === "latest") {
     const { stableOffset, nextOffset } = await logs.describe(log);

@@ -9,12 +9,14 @@ import {
   type Checks,
   limit,
   listOf,
+  omittable,
   optional,
+  readOptions,
   text,
+  whenPresent,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import type { AppendCombiner } from "./append_combiner.ts";
 import type { IncompleteReads } from "./incomplete_reads.ts";
 import { checkIdentity, type ProducerIdentity } from "./producer.ts";
@@ -25,6 +27,9 @@ import {
 } from "./record_options.ts";
 import { type BatchInput, encodeBatchToKeep } from "./records.ts";
 import type { Transact, TransactionAppend } from "./transact.ts";
+import { type LeaderCall } from "./unary.ts";
+import { type TopicAccepted } from "./topic_writer.ts";
+import { type LogSelector, resolveLog, SELECTOR_CHECKS } from "./selectors.ts";
 
 /** The default of `inFlightBytesMax` for producers. */
 export const IN_FLIGHT_BYTES_DEFAULT = 8 * 1024 * 1024;
@@ -43,7 +48,7 @@ export interface IdempotencyOptions {
 
 /** Validators for the fields of {@link IdempotencyOptions}. */
 export const IDEMPOTENCY_CHECKS = {
-  idempotencyKey: optional(text),
+  idempotencyKey: omittable(text),
   idempotencyTtlMs: optional(wholeNumber),
 } satisfies Checks<IdempotencyOptions>;
 
@@ -58,9 +63,8 @@ export interface ProduceResult extends Accepted {
 }
 
 /** The options of `ProglogClient.produce`. */
-export interface ProduceSettings extends RecordOptions, IdempotencyOptions {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
+export interface ProduceSettings
+  extends RecordOptions, IdempotencyOptions, LogSelector {
   /**
    * Makes the append conditional: it succeeds only if the first record gets
    * this offset, and otherwise fails with `conflict`. If several writers expect
@@ -82,17 +86,15 @@ export interface ProduceSettings extends RecordOptions, IdempotencyOptions {
 
 /** Validators for the fields of {@link ProduceSettings}. */
 const PRODUCE_CHECKS = {
-  log: optional(text),
-  expectNextOffset: optional(wholeNumber),
+  ...SELECTOR_CHECKS,
+  expectNextOffset: whenPresent("expectNextOffset", wholeNumber),
   offsetDeltas: optional(listOf(wholeNumber)),
   ...RECORD_OPTION_CHECKS,
   ...IDEMPOTENCY_CHECKS,
 } satisfies Checks<ProduceSettings>;
 
 /** The options of `ProglogClient.producer`. */
-export interface ProducerSettings {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
+export interface ProducerSettings extends LogSelector {
   /**
    * A stable identity, which lets a newer instance of the producer fence this
    * one. By default the producer gets a random ID.
@@ -107,7 +109,7 @@ export interface ProducerSettings {
 
 /** Validators for the fields of {@link ProducerSettings}. */
 export const PRODUCER_CHECKS = {
-  log: optional(text),
+  ...SELECTOR_CHECKS,
   identity: optional(checkIdentity),
   inFlightBytesMax: optional(limit),
 } satisfies Checks<ProducerSettings>;
@@ -118,26 +120,58 @@ interface ProduceDependencies {
   readonly incompleteReads: IncompleteReads;
   readonly transact: Transact;
   readonly combiner: AppendCombiner;
+  readonly callLeader: LeaderCall;
+  readonly getTopic: (name: string) => {
+    produce(
+      batch: BatchInput,
+      settings: RecordOptions & IdempotencyOptions,
+    ): Promise<
+      TopicAccepted & {
+        readonly firstOffset?: number;
+        readonly duplicate?: boolean;
+      }
+    >;
+  };
 }
 
 /** Appends a batch to a log. See `ProglogClient.produce`. */
 export async function produce(
-  { clock, incompleteReads, transact, combiner }: ProduceDependencies,
+  { clock, incompleteReads, transact, combiner, callLeader, getTopic }:
+    ProduceDependencies,
   batch: BatchInput,
   settings: ProduceSettings,
 ): Promise<ProduceResult> {
   const options = readOptions(settings, PRODUCE_CHECKS, {
     call: "produce()",
     name: "settings",
-    isWrite: true,
-    critical: ["expectNextOffset", "offsetDeltas"],
   });
-  const { log = "", expectNextOffset, offsetDeltas, idempotencyKey } = options;
-  incompleteReads.checkCondition(log, expectNextOffset);
+  const { topic, expectNextOffset, offsetDeltas, idempotencyKey } = options;
   const encoded = encodeBatchToKeep(
     batch,
     createRecordTransform(options, clock),
   );
+  if (topic !== undefined && (expectNextOffset ?? offsetDeltas) === undefined) {
+    const { offsets, firstOffset, duplicate } = await getTopic(topic).produce(
+      encoded,
+      {
+        ...(idempotencyKey !== undefined && { idempotencyKey }),
+        ...(options.idempotencyTtlMs !== undefined &&
+          { idempotencyTtlMs: options.idempotencyTtlMs }),
+      },
+    );
+    return {
+      offset: firstOffset ?? offsets[0]!.offset,
+      count: encoded.count,
+      ...(duplicate !== undefined && { duplicate }),
+    };
+  }
+  // An append to a log must reach the combiner before any later call does.
+  const log = topic === undefined
+    ? options.log ?? ""
+    : await resolveLog(callLeader, options, {
+      call: "produce() with an expected offset",
+    });
+  incompleteReads.checkCondition(log, expectNextOffset);
   if (idempotencyKey !== undefined) {
     if (offsetDeltas !== undefined) throw keyConflictError("offsetDeltas");
     const append = {

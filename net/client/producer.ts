@@ -14,10 +14,10 @@ import {
   type Checks,
   describeType,
   invalidArgumentError,
+  readOptions,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import type { Accepted } from "../../core/cluster/proposal.ts";
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import { outcomeOf, ProglogError, withOutcome } from "../../core/errors.ts";
@@ -38,6 +38,7 @@ import { type BatchInput, encodeBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
 import { toRetriableIfTokenChanged } from "./connections.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** A stable producer identity, which lets a new instance fence the old one. */
 export interface ProducerIdentity {
@@ -76,7 +77,6 @@ export function checkIdentity(value: unknown, name: string): CheckedIdentity {
   return readOptions(value, IDENTITY_CHECKS, {
     call: "producer()",
     name,
-    extras: "all",
   });
 }
 
@@ -203,9 +203,9 @@ export class Producer {
    * `Array.prototype.map`.
    */
   send(batch: BatchInput): Promise<Accepted>;
-  send(batch: BatchInput, options?: RecordOptions): Promise<Accepted> {
+  send(batch: BatchInput, _options?: RecordOptions): Promise<Accepted> {
     try {
-      const transform = readSendOptions(options, this.#options.clock);
+      const transform = readSendOptions(arguments, this.#options.clock);
       return this.#send(encodeBatch(batch, transform).records);
     } catch (error) {
       return Promise.reject(error);
@@ -265,6 +265,7 @@ export class Producer {
    * @throws {ProglogError} The producer's error, if it fails during the wait.
    */
   async waitForCapacity(): Promise<void> {
+    checkArgumentCount("producer.waitForCapacity()", arguments, []);
     while (this.#isFull()) {
       if (this.#fatalError !== undefined) throw this.#fatalError;
       await new Promise<void>((resolve) => this.#wakeSender = resolve);
@@ -273,6 +274,7 @@ export class Producer {
 
   /** @deprecated Use {@link waitForCapacity} instead. */
   room(): Promise<void> {
+    checkArgumentCount("producer.room()", arguments, []);
     return this.waitForCapacity();
   }
 
@@ -287,6 +289,7 @@ export class Producer {
    * @throws {ProglogError} The producer's error, if it has failed.
    */
   async close(): Promise<void> {
+    checkArgumentCount("producer.close()", arguments, []);
     this.#isClosing = true;
     if (this.#unacknowledged.length === 0) this.#call?.requests.end();
     // After a failure, do not wait for a connection attempt that hangs.

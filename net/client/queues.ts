@@ -11,12 +11,12 @@ import {
   listOf,
   nonEmptyText,
   optional,
+  readOptions,
   text,
   uint32,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import type { QueueStats } from "../../core/cluster/queues/queue_stats.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import {
@@ -34,6 +34,7 @@ import {
   encodeJobState,
   JOB_DISCARD_CHECKS,
   JOB_FILTER_CHECKS,
+  JOB_INFO,
   JOB_LOOKUP_CHECKS,
   JOB_RETRY_CHECKS,
   type JOB_SELECTION_CHECKS,
@@ -49,7 +50,6 @@ import {
   withChangedJobs,
 } from "./jobs.ts";
 import { isDryRun, type Mode } from "./plan.ts";
-import { logName, rejectSurplusMode } from "./arguments.ts";
 import { type JobId, jobId } from "./new_jobs.ts";
 import {
   decodeScheduleInfo,
@@ -61,6 +61,14 @@ import {
 import { olderLeaderError } from "./topics.ts";
 import { QUEUE_NAME_DEFAULT } from "../../core/text/vocabulary.ts";
 import { toAge } from "../../core/timing/age.ts";
+import {
+  type CheckedSelector,
+  LOG_FILTER_CHECKS,
+  type LogSelector,
+  resolveLog,
+  SELECTOR_CHECKS,
+} from "./selectors.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /**
  * The limits of a queue across all workers and partitions. An omitted limit keeps its
@@ -79,7 +87,7 @@ export interface QueueLimits {
 
 /** The options of `ProglogClient.queue`. Omitted settings keep their current value. */
 export interface JobQueueOptions
-  extends Omit<QueueSettings, "log" | "queue">, QueueLimits {
+  extends Omit<QueueSettings, "log" | "topic" | "queue">, QueueLimits {
   /** The name of the queue. Defaults to "workers". */
   readonly queue?: string;
 }
@@ -122,9 +130,7 @@ export interface QueueInfo extends QueueStats {
 }
 
 /** Identifies an open job of a queue. */
-export interface JobName {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
+export interface JobName extends LogSelector {
   /** The name of the queue. */
   readonly queue: string;
   /** The offset of the job's record. */
@@ -134,9 +140,7 @@ export interface JobName {
 /**
  * The options of {@link Queues.put}. Omitted settings keep their current value.
  */
-export interface QueueSettings {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
+export interface QueueSettings extends LogSelector {
   /** The name of the queue. */
   readonly queue: string;
   /**
@@ -157,11 +161,7 @@ export interface QueueSettings {
 }
 
 /** The queue of a log, or the queues with one name in all partitions of a topic. */
-export interface QueueTarget {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
-  /** The name of the topic, instead of `log`. */
-  readonly topic?: string;
+export interface QueueTarget extends LogSelector {
   /** The name of the queue. */
   readonly queue: string;
 }
@@ -182,13 +182,12 @@ export interface QueuePauseResult {
 }
 
 const TARGET_CHECKS = {
-  log: optional(text),
-  topic: optional(text),
+  ...SELECTOR_CHECKS,
   queue: text,
 } satisfies Checks<QueueTarget>;
 
 const SETTINGS_CHECKS = {
-  log: optional(text),
+  ...SELECTOR_CHECKS,
   queue: text,
   attemptsMax: optional(uint32),
   retryMs: optional(uint32),
@@ -210,9 +209,8 @@ export const JOB_QUEUE_CHECKS = {
 /** Maximum number of jobs that one request lists or changes. */
 const JOBS_PER_REQUEST = 500;
 
-const LIST_CHECKS = { log: optional(text) };
 const JOB_NAME_CHECKS = {
-  log: optional(text),
+  ...SELECTOR_CHECKS,
   queue: text,
   offset: wholeNumber,
 } satisfies Checks<JobName>;
@@ -246,14 +244,16 @@ export class Queues {
    * caller may consume, ordered by log and queue name.
    */
   async *list(
-    options: { log?: string } = {},
+    options: LogSelector = {},
   ): AsyncGenerator<QueueInfo, void, undefined> {
-    const { log } = readOptions(options, LIST_CHECKS, {
+    checkArgumentCount("queues.list()", arguments, ["options"]);
+    const filter = readOptions(options, LOG_FILTER_CHECKS, {
       call: "queues.list()",
     });
+    const log = await this.#resolveLog(filter, "queues.list()");
     const { method } = QueueService;
     for (let page = "";;) {
-      const request = { ...omitUndefined({ log }), page, limit: 1_000 };
+      const request = { ...(log !== "" && { log }), page, limit: 1_000 };
       const response = await this.#callLeader(method.listQueues, request);
       yield* response.queues.map(toQueueInfo);
       page = response.nextPage;
@@ -278,15 +278,16 @@ export class Queues {
    * @throws {ProglogError} `not_found` if the log does not exist.
    */
   async put(options: QueueSettings): Promise<void> {
-    const { log = "", queue, attemptsMax, retryMs, byKey } = readOptions(
+    checkArgumentCount("queues.put()", arguments, ["options"]);
+    const { queue, attemptsMax, retryMs, byKey, ...selector } = readOptions(
       options,
       SETTINGS_CHECKS,
-      {
-        call: "queues.put()",
-        isWrite: true,
-        critical: ["log", "byKey"],
-      },
+      { call: "queues.put()" },
     );
+    const log = await resolveLog(this.#callLeader, selector, {
+      call: "queues.put()",
+      topicCall: "queues.open()",
+    });
     await this.import({
       options: {
         log,
@@ -300,10 +301,11 @@ export class Queues {
    * Creates a topic and its queue in every partition if they are missing, and applies
    * the given settings and limits. It needs agents of version 0.8.0 or later.
    */
-  open(
+  async open(
     options: JobQueueOptions & { readonly topic: string },
   ): Promise<{ readonly partitions: number }> {
-    return this.#open(options, this.#callLeader);
+    checkArgumentCount("queues.open()", arguments, ["options"]);
+    return await this.#open(options, this.#callLeader);
   }
 
   /**
@@ -328,7 +330,7 @@ export class Queues {
       retryMs,
       byKey,
       ...rest
-    } = readOptions(options, checks, { call: "queues.open()", isStrict: true });
+    } = readOptions(options, checks, { call: "queues.open()" });
     const resultTtlMs = rest.resultTtlMs === undefined
       ? undefined
       : BigInt(rest.resultTtlMs);
@@ -362,6 +364,11 @@ export class Queues {
     id: JobId,
     schedule: Schedule,
   ): Promise<ScheduleChange> {
+    checkArgumentCount("queues.putSchedule()", arguments, [
+      "topic",
+      "id",
+      "schedule",
+    ]);
     const { changed, nextMs } = await this.#callLeader(
       QueueService.method.putSchedule,
       {
@@ -375,7 +382,7 @@ export class Queues {
 
   /** Deletes a schedule, and reports whether it existed. Its jobs remain. */
   async deleteSchedule(topic: string, id: JobId): Promise<boolean> {
-    rejectSurplusMode(arguments[2], "queues.deleteSchedule()");
+    checkArgumentCount("queues.deleteSchedule()", arguments, ["topic", "id"]);
     const { changed } = await this.#callLeader(
       QueueService.method.putSchedule,
       {
@@ -396,7 +403,7 @@ export class Queues {
    *   it allows no overlap and its last job has not finished.
    */
   async runSchedule(topic: string, id: JobId): Promise<string> {
-    rejectSurplusMode(arguments[2], "queues.runSchedule()");
+    checkArgumentCount("queues.runSchedule()", arguments, ["topic", "id"]);
     const response = await this.#callLeaderOnce(
       QueueService.method.runSchedule,
       { topic: nonEmptyText(topic, "topic"), id: jobId(id, "id") },
@@ -406,6 +413,7 @@ export class Queues {
 
   /** Returns the schedules of a topic, ordered by ID. */
   async schedules(topic: string): Promise<ScheduleInfo[]> {
+    checkArgumentCount("queues.schedules()", arguments, ["topic"]);
     const { schedules } = await this.#callLeader(
       QueueService.method.listSchedules,
       { topic: nonEmptyText(topic, "topic") },
@@ -419,8 +427,9 @@ export class Queues {
    *
    * @throws {ProglogError} `not_found` if the queue does not exist.
    */
-  pause(target: QueueTarget): Promise<QueuePauseResult> {
-    return this.#pauseOrResume("pause", target);
+  async pause(target: QueueTarget): Promise<QueuePauseResult> {
+    checkArgumentCount("queues.pause()", arguments, ["target"]);
+    return await this.#pauseOrResume("pause", target);
   }
 
   /**
@@ -428,8 +437,9 @@ export class Queues {
    *
    * @throws {ProglogError} `not_found` if the queue does not exist.
    */
-  resume(target: QueueTarget): Promise<QueuePauseResult> {
-    return this.#pauseOrResume("resume", target);
+  async resume(target: QueueTarget): Promise<QueuePauseResult> {
+    checkArgumentCount("queues.resume()", arguments, ["target"]);
+    return await this.#pauseOrResume("resume", target);
   }
 
   /**
@@ -458,7 +468,7 @@ export class Queues {
    *   it.
    */
   async retry(job: JobName): Promise<void> {
-    rejectSurplusMode(arguments[1], "queues.retry()");
+    checkArgumentCount("queues.retry()", arguments, ["job"]);
     await this.#settleJob(job, { outcome: Outcome.RELEASED });
   }
 
@@ -469,7 +479,7 @@ export class Queues {
    *   it.
    */
   async discard(job: JobName, reason: string): Promise<void> {
-    rejectSurplusMode(arguments[2], "queues.discard()");
+    checkArgumentCount("queues.discard()", arguments, ["job", "reason"]);
     const result = { outcome: Outcome.DEAD, reason: text(reason, "reason") };
     await this.#settleJob(job, result);
   }
@@ -479,9 +489,13 @@ export class Queues {
    * ordered by offset.
    */
   async *jobs(filter: JobFilter): AsyncGenerator<JobInfo, void, undefined> {
-    const { log = "", queue, state } = readOptions(filter, JOB_FILTER_CHECKS, {
-      call: "queues.jobs()",
-    });
+    checkArgumentCount("queues.jobs()", arguments, ["filter"]);
+    const { queue, state, ...selector } = readOptions(
+      filter,
+      JOB_FILTER_CHECKS,
+      { call: "queues.jobs()" },
+    );
+    const log = await this.#resolveLog(selector, "queues.jobs()");
     const request = { log, queue, state: encodeJobState(state) };
     let page = "";
     do {
@@ -504,7 +518,8 @@ export class Queues {
    * @throws {ProglogError} `not_found` if the queue or the job does not exist.
    */
   async job(lookup: JobLookup | JobIdLookup): Promise<JobInfo> {
-    const { log = "", offset, ...fields } = readOptions(
+    checkArgumentCount("queues.job()", arguments, ["lookup"]);
+    const { log: name, topic, offset, ...fields } = readOptions(
       lookup,
       JOB_LOOKUP_CHECKS,
       { call: "queues.job()" },
@@ -512,6 +527,12 @@ export class Queues {
     const { id } = fields;
     if (id === undefined) wholeNumber(offset, "offset");
     else if (offset !== undefined) throw offsetAndIdError("offset");
+    const log = id === undefined
+      ? await this.#resolveLog(
+        { log: name, topic },
+        "queues.job() with an offset",
+      )
+      : topic ?? name ?? "";
     const job = await this.#callLeader(QueueService.method.getJob, {
       log,
       offset: BigInt(offset ?? 0),
@@ -533,12 +554,9 @@ export class Queues {
     selection: JobRetry | ByIds<JobRetry>,
     mode?: Mode,
   ): Promise<JobChanges> {
+    checkArgumentCount("queues.retryJobs()", arguments, ["selection", "mode"]);
     const checked = readOptions(selection, JOB_RETRY_CHECKS, {
       call: "queues.retryJobs()",
-      keepsData: true,
-      critical: ["state", "isLetter", "value"],
-      selectors: ["log"],
-      isDestructive: !isDryRun(mode),
     });
     const { retryJobs } = QueueService.method;
     // An older agent would ignore the value, and run the job with its former one.
@@ -559,11 +577,12 @@ export class Queues {
     selection: JobDiscard | ByIds<JobDiscard>,
     mode?: Mode,
   ): Promise<JobChanges> {
+    checkArgumentCount("queues.discardJobs()", arguments, [
+      "selection",
+      "mode",
+    ]);
     const checked = readOptions(selection, JOB_DISCARD_CHECKS, {
       call: "queues.discardJobs()",
-      critical: ["state", "isLetter"],
-      selectors: ["log"],
-      isDestructive: !isDryRun(mode),
     });
     return await this.#changeJobs(
       QueueService.method.discardJobs,
@@ -580,7 +599,7 @@ export class Queues {
    * @param log The name of a dead-letter log, or of the log that it belongs to.
    */
   async requeue(log: string): Promise<RequeuedLetters> {
-    rejectSurplusMode(arguments[1], "queues.requeue()");
+    checkArgumentCount("queues.requeue()", arguments, ["log"]);
     const requeued = new Map<string, number>();
     let skipped = 0;
     let page = "";
@@ -588,7 +607,7 @@ export class Queues {
       const response = await this.#callLeaderOnce(
         QueueService.method.requeueLetters,
         {
-          log: logName(log, "log"),
+          log: nonEmptyText(log, "log"),
           page,
         },
       ).catch((error) => {
@@ -604,14 +623,16 @@ export class Queues {
     return { requeued: Object.fromEntries(requeued), skipped };
   }
 
+  #resolveLog(selector: CheckedSelector, call: string): Promise<string> {
+    return resolveLog(this.#callLeader, selector, { call });
+  }
+
   async #pauseOrResume(
     action: "pause" | "resume",
     target: QueueTarget,
   ): Promise<QueuePauseResult> {
     const { log = "", topic = "", queue } = readOptions(target, TARGET_CHECKS, {
       call: `queues.${action}()`,
-      isWrite: true,
-      selectors: ["log", "topic"],
     });
     const { queues, changed, running, hasAbsentWorkers } = await this
       .#callLeader(
@@ -634,7 +655,10 @@ export class Queues {
       & Partial<CheckedOptions<typeof JOB_DISCARD_CHECKS>>,
     mode: Mode | undefined,
   ): Promise<JobChanges> {
-    const { log = "", queue, isLetter = false } = selection;
+    const { queue, isLetter = false } = selection;
+    const log = selection.ids === undefined
+      ? await this.#resolveLog(selection, "a selection by offsets")
+      : selection.topic ?? selection.log ?? "";
     const { reason = "", drop = false, value } = selection;
     const dryRun = isDryRun(mode);
     const state = encodeJobState(selection.state);
@@ -704,13 +728,12 @@ export class Queues {
     result: { readonly outcome: Outcome; readonly reason?: string },
   ): Promise<void> {
     const isDiscard = result.outcome === Outcome.DEAD;
-    const { log = "", queue, offset } = readOptions(job, JOB_NAME_CHECKS, {
-      call: isDiscard ? "queues.discard()" : "queues.retry()",
-      keepsData: !isDiscard,
-      extras: "all",
-      selectors: ["log"],
-      isDestructive: true,
+    const call = isDiscard ? "queues.discard()" : "queues.retry()";
+    const { queue, offset, ...selector } = readOptions(job, JOB_NAME_CHECKS, {
+      call,
+      results: [JOB_INFO],
     });
+    const log = await this.#resolveLog(selector, call);
     const { lost } = await this.#callLeader(QueueService.method.settleJobs, {
       ...{ log, queue },
       results: [{ ...result, offset: BigInt(offset) }],

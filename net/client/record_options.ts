@@ -6,6 +6,7 @@ import {
   describeType,
   invalidArgumentError,
   optional,
+  readOptions,
 } from "../../core/text/arguments.ts";
 import type { Clock } from "../../core/env.ts";
 import { withNotBefore } from "../../core/log/record/job_headers.ts";
@@ -19,7 +20,7 @@ import {
   type HeaderMap,
   toHeaders,
 } from "../../core/log/record/record_input.ts";
-import { readOptions, warnOnce } from "../os/options.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** Options that apply to every record of a batch. */
 export interface RecordOptions {
@@ -95,31 +96,21 @@ export function createRecordTransform(
 }
 
 /**
- * Returns the transform for the second argument of `send`, if it has options.
+ * Returns the transform for the arguments of `send`, if they have options.
  * @internal
  */
 export function readSendOptions(
-  options: unknown,
+  args: ArrayLike<unknown>,
   clock: Clock,
 ): RecordTransform | undefined {
-  if (typeof options === "object") {
-    return createRecordTransform(
-      readOptions(options, RECORD_OPTION_CHECKS, {
-        call: "send()",
-        isWrite: true,
-      }),
-      clock,
-    );
-  }
-  // When `send` is a callback of `Array.prototype.map`, the argument is an index.
-  if (options !== undefined && typeof options !== "number") {
-    warnOnce(
-      `send() ignores ${
-        describeType(options)
-      }; expected an object with key, headers, delayMs`,
-    );
-  }
-  return undefined;
+  // `Array.prototype.map` passes an index and the array.
+  if (typeof args[1] === "number" && Array.isArray(args[2])) return undefined;
+  checkArgumentCount("send()", args, ["batch", "options"]);
+  if (args[1] === undefined) return undefined;
+  return createRecordTransform(
+    readOptions(args[1], RECORD_OPTION_CHECKS, { call: "send()" }),
+    clock,
+  );
 }
 
 function hasKey({ key, flags = 0 }: NewRecord): boolean {

@@ -34,57 +34,13 @@ import { warnOnce } from "../os/options.ts";
 import { WIRE_BYTES } from "../../core/bytes/wire_reader.ts";
 import { type ConsumeBatch, TAG_RECORDS } from "../rpc/log_messages.ts";
 import type { RecordTransform } from "./record_options.ts";
-import {
-  formatIgnoredField,
-  type IgnoredField,
-  type RecordReadOptions,
-} from "../../core/log/record/record_forms.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /**
  * The records of one atomic batch: a single record, an array of records, or the
  * result of {@link RecordBuilder.take}.
  */
 export type BatchInput = RecordInput | readonly RecordInput[] | EncodedRecords;
-
-/** The options of an append that ask for a guarantee. A record must not have them. */
-const GUARANTEE_OPTIONS = ["idempotencyKey", "expectNextOffset", "expectKeys"];
-
-/**
- * The options that warn about ignored fields, except unrelated ones. They refuse a
- * field that asks for a guarantee.
- */
-const WARN_ABOUT_MISTAKES: RecordReadOptions = {
-  onIgnored(field, prefix): void {
-    if (GUARANTEE_OPTIONS.includes(field.name)) {
-      throw ignoredFieldError(field, prefix);
-    }
-    if (field.kind === "unrelated") return;
-    warnOnce(`ignoring ${formatIgnoredField(field, prefix)}`, {
-      key: field.name,
-    });
-  },
-};
-
-/**
- * The options that refuse a record if a part of it would be lost.
- * @internal
- */
-export const REFUSE_MISTAKES: RecordReadOptions = {
-  onIgnored(field, prefix): void {
-    if (field.kind !== "mistake") {
-      return WARN_ABOUT_MISTAKES.onIgnored?.(field, prefix);
-    }
-    throw ignoredFieldError(field, prefix);
-  },
-};
-
-function ignoredFieldError(field: IgnoredField, prefix: string): ProglogError {
-  return new ProglogError(
-    "invalid_argument",
-    `Cannot use ${formatIgnoredField(field, prefix)}`,
-    { details: { argument: prefix + field.name } },
-  );
-}
 
 /**
  * Encodes a batch, applying `transform` to each record if it is given. Throws
@@ -93,10 +49,9 @@ function ignoredFieldError(field: IgnoredField, prefix: string): ProglogError {
 export function encodeBatch(
   input: BatchInput,
   transform?: RecordTransform,
-  options: RecordReadOptions = WARN_ABOUT_MISTAKES,
 ): EncodedRecords {
   let records: NewRecord[];
-  if (!isEncoded(input)) records = toNewRecords(input, options);
+  if (!isEncoded(input)) records = toNewRecords(input);
   else if (transform === undefined) return checkBatch(input);
   else records = decodeBatch(input);
   if (transform !== undefined) records = records.map(transform);
@@ -206,7 +161,8 @@ export class RecordBuilder {
    * @throws {ProglogError} `invalid_argument` if the record is invalid.
    */
   add(record: RecordInput): void {
-    const checked = toNewRecord(record, "", WARN_ABOUT_MISTAKES);
+    checkArgumentCount("builder.add()", arguments, ["record"]);
+    const checked = toNewRecord(record);
     const warning = checked.headers && checkNotBefore(checked.headers);
     if (warning !== undefined) warnAboutHeader(warning);
     const encoded = encodeRecords([checked]);
@@ -251,6 +207,7 @@ export class RecordBuilder {
 
   /** Returns a copy of the records added so far, and empties the builder. */
   take(): EncodedRecords {
+    checkArgumentCount("builder.take()", arguments, []);
     const records = this.#bytes.slice(0, this.#size);
     const batch = { records, count: this.#count };
     this.#size = 0;

@@ -14,18 +14,20 @@ import {
   invalidArgumentError,
   listOf,
   milliseconds,
+  millisecondsUpTo,
   optional,
+  readOptions,
   text,
 } from "../../core/text/arguments.ts";
 import type { Scheduler } from "../../core/env.ts";
 import { quoteName } from "../../core/names.ts";
 import { DAY_MS } from "../../core/timing/time.ts";
 import { createScheduler, timeoutSignal } from "../os/clock.ts";
-import { readOptions } from "../os/options.ts";
 import { createRandom } from "../os/random.ts";
 import { AnswerStore } from "./resumable/store.ts";
 import { Transport } from "./resumable/transport.ts";
 import type { LeasedResumableStore } from "./resumable/types.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 export {
   type ResumableErrorCode,
@@ -113,6 +115,7 @@ const BACKGROUND_SCHEDULER: Scheduler = {
 export function createResumableStore(
   options: ResumableStoreOptions<string | readonly string[]>,
 ): LeasedResumableStore {
+  checkArgumentCount("createResumableStore()", arguments, ["options"]);
   const {
     url: urls,
     token,
@@ -121,10 +124,7 @@ export function createResumableStore(
     writerTimeoutMs = TIMEOUT_DEFAULT_MS,
     retryTimeoutMs = TIMEOUT_DEFAULT_MS,
     fetch = globalThis.fetch,
-  } = readOptions(options, OPTION_CHECKS, {
-    call: "createResumableStore()",
-    critical: ["ttlMs"],
-  });
+  } = readOptions(options, OPTION_CHECKS, { call: "createResumableStore()" });
   const sender = new Transport({
     urls,
     prefix,
@@ -157,7 +157,7 @@ function parseUrl(value: unknown, name: string): URL {
 }
 
 function parseWriterTimeout(value: unknown, name: string): number {
-  const timeoutMs = Math.ceil(milliseconds(value, name, 365 * DAY_MS));
+  const timeoutMs = Math.ceil(millisecondsUpTo(value, name, 365 * DAY_MS));
   if (timeoutMs === 0 || timeoutMs >= WRITER_TIMEOUT_MS_MIN) return timeoutMs;
   throw invalidArgumentError(name, {
     actual: String(value),

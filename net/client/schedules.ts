@@ -5,11 +5,11 @@ import {
   flag,
   oneOf,
   optional,
+  readOptions,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import {
   Schedule_Missed as WireMissed,
   type ScheduleInfo as WireScheduleInfo,
@@ -92,7 +92,6 @@ export function encodeSchedule(
 ): MessageInitShape<typeof ScheduleSchema> {
   const checked = readOptions(schedule, SCHEDULE_CHECKS, {
     call: "schedule()",
-    isStrict: true,
   });
   const { headers = [], ...record } = toJobRecord(checked);
   const wireHeaders = headers.map(({ isNull = false, ...header }) => ({

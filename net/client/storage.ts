@@ -3,13 +3,14 @@ import {
   callback,
   type Checks,
   flag,
+  omittable,
   optional,
+  readOptions,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { readOptions } from "../os/options.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { Storage as Service } from "../rpc/gen/proglog/v1/storage_pb.ts";
 import {
@@ -20,7 +21,8 @@ import {
 } from "../rpc/protobuf.ts";
 import type { ConnectionPool } from "./routing.ts";
 import type { LeaderCall } from "./unary.ts";
-import { rejectSurplusMode } from "./arguments.ts";
+import { resolveLog, SELECTOR_CHECKS } from "./selectors.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** The location of an archive. Agents read the credentials from their environment. */
 export interface ArchiveOptions {
@@ -192,13 +194,13 @@ const VERIFY_CHECKS = {
   onProgress: optional(callback<(progress: ArchiveProgress) => void>()),
 } satisfies Checks<VerifyOptions>;
 
-const ARCHIVE_CHANGE_CHECKS = { dryRun: optional(flag) } satisfies Checks<
+const ARCHIVE_CHANGE_CHECKS = { dryRun: omittable(flag) } satisfies Checks<
   ArchiveChangeOptions
 >;
 
 const LOSS_CHECKS = {
   ...ARCHIVE_CHANGE_CHECKS,
-  log: optional(text),
+  ...SELECTOR_CHECKS,
 } satisfies Checks<AcceptLossOptions>;
 
 const ARCHIVE_CHECKS = {
@@ -242,11 +244,11 @@ export class Storage {
   async enable(
     options: ArchiveOptions & ArchiveChangeOptions,
   ): Promise<EnabledArchive> {
-    rejectSurplusMode(arguments[1], "storage.enable()");
+    checkArgumentCount("storage.enable()", arguments, ["options"]);
     const { url, endpoint = "", region = "", dryRun } = readOptions(
       options,
       { ...ARCHIVE_CHECKS, ...ARCHIVE_CHANGE_CHECKS },
-      { call: "storage.enable()", isDestructive: true },
+      { call: "storage.enable()" },
     );
     const { archive, nodes, warnings } = await this.#callLeader(
       dryRun ? Service.method.checkArchive : Service.method.enableArchive,
@@ -263,7 +265,7 @@ export class Storage {
    * @throws {ProglogError} `conflict` if the store shows no trace of the cluster.
    */
   async fork(): Promise<ForkedArchive> {
-    rejectSurplusMode(arguments[0], "storage.fork()");
+    checkArgumentCount("storage.fork()", arguments, []);
     const { prefix, previousPrefix } = await this.#callLeader(
       Service.method.forkArchive,
       {},
@@ -279,10 +281,9 @@ export class Storage {
    *   owner is running. Probing for the owner takes about 8 seconds.
    */
   async claim(options: ArchiveChangeOptions = {}): Promise<ClaimedArchive> {
-    rejectSurplusMode(arguments[1], "storage.claim()");
+    checkArgumentCount("storage.claim()", arguments, ["options"]);
     const { dryRun = false } = readOptions(options, ARCHIVE_CHANGE_CHECKS, {
       call: "storage.claim()",
-      isDestructive: true,
     });
     const { prefix, released } = await this.#callLeader(
       Service.method.claimArchive,
@@ -305,10 +306,9 @@ export class Storage {
    * @throws {ProglogError} `conflict` if the cluster does not own its prefix.
    */
   async resetBackup(options: ArchiveChangeOptions = {}): Promise<ResetBackup> {
-    rejectSurplusMode(arguments[1], "storage.resetBackup()");
+    checkArgumentCount("storage.resetBackup()", arguments, ["options"]);
     const { dryRun = false } = readOptions(options, ARCHIVE_CHANGE_CHECKS, {
       call: "storage.resetBackup()",
-      isDestructive: true,
     });
     const { objectCount, sizeBytes } = await this.#callLeader(
       Service.method.resetBackup,
@@ -326,17 +326,17 @@ export class Storage {
    *   a node that may have the records cannot be asked.
    */
   async acceptLoss(options: AcceptLossOptions = {}): Promise<AcceptedLoss> {
-    rejectSurplusMode(arguments[1], "storage.acceptLoss()");
-    const { log, dryRun = false } = readOptions(options, LOSS_CHECKS, {
+    checkArgumentCount("storage.acceptLoss()", arguments, ["options"]);
+    const { dryRun = false, ...selector } = readOptions(options, LOSS_CHECKS, {
       call: "storage.acceptLoss()",
-      selectors: ["log"],
-      keepsData: options?.dryRun === true,
-      isDestructive: true,
+    });
+    const log = await resolveLog(this.#callLeader, selector, {
+      call: "storage.acceptLoss()",
     });
     const method = Service.method.acceptLoss;
     return toPlain(
       method.output,
-      await this.#callLeader(method, { log: log ?? "", dryRun }),
+      await this.#callLeader(method, { log, dryRun }),
     );
   }
 
@@ -346,11 +346,10 @@ export class Storage {
    * @throws {ProglogError} `invalid_argument` if a value is out of range.
    */
   async configure(changes: StorageChanges): Promise<StorageSettings> {
-    rejectSurplusMode(arguments[1], "storage.configure()");
+    checkArgumentCount("storage.configure()", arguments, ["changes"]);
     const checked = readOptions(changes, CHANGE_CHECKS, {
       call: "storage.configure()",
       name: "changes",
-      isDestructive: true,
     });
     const { settings } = await this.#callLeader(Service.method.configure, {
       settings: Object.fromEntries(
@@ -372,7 +371,7 @@ export class Storage {
    * returned `erasureIndex`.
    */
   async erase(): Promise<{ readonly erasureIndex: number }> {
-    rejectSurplusMode(arguments[0], "storage.erase()");
+    checkArgumentCount("storage.erase()", arguments, []);
     const { erasureIndex } = await this.#callLeader(Service.method.erase, {});
     return { erasureIndex: Number(erasureIndex) };
   }
@@ -385,6 +384,7 @@ export class Storage {
    *   `unavailable` if the archive cannot be accessed.
    */
   async verify(options: VerifyOptions = {}): Promise<ArchiveReport> {
+    checkArgumentCount("storage.verify()", arguments, ["options"]);
     const { deep = false, onProgress } = readOptions(options, VERIFY_CHECKS, {
       call: "storage.verify()",
     });

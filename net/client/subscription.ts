@@ -13,14 +13,15 @@ import {
   abortSignal,
   callback,
   type Checks,
+  internal,
   limit,
   oneOf,
   optional,
+  readOptions,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { isOutage } from "../../core/outcomes.ts";
 import { deferred } from "../../core/timing/deferred.ts";
@@ -48,18 +49,18 @@ import {
   toBinary,
 } from "../rpc/protobuf.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
-import { CURSOR_INFO_FIELDS } from "./cursors.ts";
+import { CURSOR_RESULTS } from "./cursors.ts";
 import { flattenBatches, type LogRecord, sliceBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { explainDeletedRecords } from "./consumer.ts";
 import { OutagePolicy } from "./outages.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
 import type { RunningReaders } from "./running_readers.ts";
+import { type LogSelector, SELECTOR_CHECKS } from "./selectors.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** The options of `ProglogClient.subscribe`. */
-export interface SubscribeOptions {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
+export interface SubscribeOptions extends LogSelector {
   /** The name of the cursor. It is created if it does not exist. */
   readonly cursor: string;
   /**
@@ -131,9 +132,9 @@ export interface SubscribeOptions {
  * @internal
  */
 export const SUBSCRIBE_CHECKS = {
-  log: optional(text),
+  ...SELECTOR_CHECKS,
   cursor: text,
-  consumerGroup: optional(text),
+  consumerGroup: internal(text),
   clientId: optional(text),
   leaseMs: optional(wholeNumber),
   reconnectTimeoutMs: optional(limit),
@@ -167,7 +168,7 @@ export function checkSubscribeOptions(
 ): CheckedSubscribeOptions {
   return readOptions(options, SUBSCRIBE_CHECKS, {
     call: "subscribe()",
-    extras: CURSOR_INFO_FIELDS,
+    results: CURSOR_RESULTS,
   });
 }
 
@@ -391,6 +392,7 @@ export class Subscription
    * acknowledged is ignored.
    */
   ack(nextOffset: WholeNumber): void {
+    checkArgumentCount("subscription.ack()", arguments, ["nextOffset"]);
     const checkedOffset = wholeNumber(nextOffset, "nextOffset");
     if (checkedOffset <= this.#acknowledgedOffset) return;
     this.#acknowledgedOffset = checkedOffset;
@@ -408,6 +410,7 @@ export class Subscription
    * @throws {ProglogError} `fenced` if the lease was lost.
    */
   async flush(): Promise<void> {
+    checkArgumentCount("subscription.flush()", arguments, []);
     const offset = this.#acknowledgedOffset;
     while (offset > this.#committedOffset) {
       const epoch = this.#epoch;
@@ -455,6 +458,7 @@ export class Subscription
    * subscription.
    */
   async *batches(): AsyncGenerator<ConsumeBatch> {
+    checkArgumentCount("subscription.batches()", arguments, []);
     if (this.#isStopped) return;
     const { signal } = this.#deps.options;
     // During a batch, the stop waits for the acknowledgement of the current record.

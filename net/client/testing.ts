@@ -17,13 +17,14 @@ import {
   listOf,
   milliseconds,
   optional,
+  readOptions,
   text,
 } from "../../core/text/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { TAG_KAFKA_ADDRESS } from "../../core/membership/node_view.ts";
-import { readOptions } from "../os/options.ts";
 import type { ProglogClient } from "./client.ts";
 import { createClient } from "./connect.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** The options of {@link startTestAgent}. */
 export interface TestAgentOptions {
@@ -107,6 +108,7 @@ command -p rm -rf -- "$directory"
 export async function startTestAgent(
   options: TestAgentOptions = {},
 ): Promise<TestAgent> {
+  checkArgumentCount("startTestAgent()", arguments, ["options"]);
   const {
     executable = findExecutable(),
     args = [],

@@ -8,9 +8,9 @@ import {
   type Checks,
   limit,
   optional,
+  readOptions,
   type WholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import {
   appendOnce,
   IDEMPOTENCY_CHECKS,
@@ -43,6 +43,7 @@ import {
 import {
   checkTopicSubscribeOptions,
   type SubscriberDependencies,
+  TOPIC_SUBSCRIBE_CHECKS,
   type TopicSubscribeOptions,
   TopicSubscription,
 } from "./topic_subscription.ts";
@@ -64,7 +65,7 @@ import {
 } from "./transform.ts";
 import type { LeaderCall } from "./unary.ts";
 import { type TopicWorkOptions, Work } from "./work.ts";
-import { rejectSurplusMode } from "./arguments.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** The options of {@link TopicClient.produce}. */
 export interface TopicProduceSettings
@@ -161,11 +162,10 @@ export class TopicClient {
     batch: BatchInput,
     settings: TopicProduceSettings = {},
   ): Promise<TopicProduceResult> {
+    checkArgumentCount("topic.produce()", arguments, ["batch", "settings"]);
     const { partition, ...options } = readOptions(settings, PRODUCE_CHECKS, {
       call: "topic.produce()",
-      isWrite: true,
       name: "settings",
-      critical: ["partition"],
     });
     const transform = createRecordTransform(options, this.#deps.clock);
     const encoded = encodeBatchToKeep(batch, transform);
@@ -192,12 +192,11 @@ export class TopicClient {
    * @throws {ProglogError} `invalid_argument` if a setting is invalid.
    */
   producer(settings: TopicProducerSettings = {}): TopicProducer {
+    checkArgumentCount("topic.producer()", arguments, ["settings"]);
     const { partition, inFlightBytesMax = IN_FLIGHT_BYTES_DEFAULT } =
       readOptions(settings, PRODUCER_CHECKS, {
         call: "topic.producer()",
-        isWrite: true,
         name: "settings",
-        critical: ["partition"],
       });
     const writer = new TopicWriter(this.#deps, "by_id");
     const { clock } = this.#deps;
@@ -216,6 +215,7 @@ export class TopicClient {
   records(
     range: TopicRange = {},
   ): AsyncGenerator<TopicRecord, void, undefined> {
+    checkArgumentCount("topic.records()", arguments, ["range"]);
     return flattenPages(this.pages(range), range?.signal);
   }
 
@@ -244,6 +244,7 @@ export class TopicClient {
    * @throws {ProglogError} `invalid_argument` if an option is invalid.
    */
   subscribe(options: TopicSubscribeOptions): TopicSubscription {
+    checkArgumentCount("topic.subscribe()", arguments, ["options"]);
     return new TopicSubscription(
       this.#deps,
       checkTopicSubscribeOptions(options),
@@ -255,7 +256,12 @@ export class TopicClient {
     options: TopicTransformOptions,
     handler: TransformHandler<TopicRecord>,
   ): Promise<void> {
-    await transform(this.#deps, { options, handler }, (subscribeOptions) => {
+    checkArgumentCount("topic.transform()", arguments, ["options", "handler"]);
+    await transform(this.#deps, {
+      options,
+      handler,
+      subscribeChecks: TOPIC_SUBSCRIBE_CHECKS,
+    }, (subscribeOptions) => {
       let subscription = this.subscribe(subscribeOptions);
       return async function* (hooks) {
         subscription = subscription.createSuccessor(hooks);
@@ -274,6 +280,7 @@ export class TopicClient {
    * @throws {ProglogError} `invalid_argument` if an option is invalid.
    */
   work(options: TopicWorkOptions): Work {
+    checkArgumentCount("topic.work()", arguments, ["options"]);
     const { topics, queues } = this.#deps.client;
     return new Work(this.#deps, options, [{ name: this.name, topics, queues }]);
   }
@@ -287,8 +294,9 @@ export class TopicClient {
    */
   async get(
     key: Bytes,
-    options: Omit<GetOptions, "log"> = {},
+    options: Omit<GetOptions, "log" | "topic"> = {},
   ): Promise<TopicRecord> {
+    checkArgumentCount("topic.get()", arguments, ["key", "options"]);
     const checks = {
       consistency: GET_CHECKS.consistency,
       onWithheld: GET_CHECKS.onWithheld,
@@ -296,9 +304,7 @@ export class TopicClient {
     const { consistency = "linearizable", onWithheld } = readOptions(
       options,
       checks,
-      {
-        call: "topic.get()",
-      },
+      { call: "topic.get()" },
     );
     const { client, topic: log } = this.#deps;
     const record = await client.get(key, {
@@ -319,7 +325,7 @@ export class TopicClient {
    * `eraseResultOf`, `not_found` if the job is unknown, and `conflict` if it is open.
    */
   async trim(options: TopicTrimOptions | TopicErasureOptions): Promise<Plan> {
-    rejectSurplusMode(arguments[1], "topic.trim()");
+    checkArgumentCount("topic.trim()", arguments, ["options"]);
     return await trimTopic(this.#deps.callLeader, this.name, options);
   }
 }

@@ -24,6 +24,7 @@ import {
   toSharedError,
 } from "./shared_rejections.ts";
 import type { TopicAccepted, TopicWriter } from "./topic_writer.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** The limits up to which batches are combined into one request. */
 const REQUEST_BYTES_MAX = 256 * 1024;
@@ -92,9 +93,9 @@ export class TopicProducer {
   send(batch: BatchInput): Promise<TopicAccepted>;
   async send(
     batch: BatchInput,
-    options?: RecordOptions,
+    _options?: RecordOptions,
   ): Promise<TopicAccepted> {
-    const transform = readSendOptions(options, this.#options.clock);
+    const transform = readSendOptions(arguments, this.#options.clock);
     const encoded = encodeBatchToKeep(batch, transform);
     if (this.#failure !== undefined) throw asNotDone(this.#failure.error);
     if (this.#pending.length >= PENDING_BATCHES_MAX) {
@@ -122,6 +123,7 @@ export class TopicProducer {
    * @throws {ProglogError} The producer's error, if it has failed.
    */
   async waitForCapacity(): Promise<void> {
+    checkArgumentCount("producer.waitForCapacity()", arguments, []);
     while (
       this.#pendingBytes > this.#options.inFlightBytesMax ||
       this.#pending.length >= PENDING_BATCHES_MAX
@@ -135,6 +137,7 @@ export class TopicProducer {
    * @throws {ProglogError} The producer's error, if it has failed.
    */
   async close(): Promise<void> {
+    checkArgumentCount("producer.close()", arguments, []);
     while (this.#inFlight !== undefined) await this.#inFlight;
     if (this.#failure !== undefined) throw this.#failure.error;
   }

@@ -11,10 +11,11 @@ import {
   invalidArgumentError,
   listOf,
   optional,
+  readOptions,
+  type ResultShape,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
@@ -75,6 +76,24 @@ export interface TopicRange extends
   readonly onStart?: () => void;
 }
 
+/** The results that have a partition and an offset: those of a write and of a read. */
+const RECORD_RESULTS: readonly ResultShape[] = [
+  { marker: "count", fields: [] },
+  {
+    marker: "appendTimeMs",
+    fields: [
+      "value",
+      "key",
+      "headers",
+      "timestampMs",
+      "type",
+      "flags",
+      "tombstone",
+      "ack",
+    ],
+  },
+];
+
 const TOPIC_RANGE_CHECKS = {
   start: RANGE_CHECKS.start,
   offset: RANGE_CHECKS.offset,
@@ -118,7 +137,7 @@ function checkPartitions(value: unknown, name: string): readonly number[] {
 
 function checkPartitionOffset(value: unknown, name: string): PartitionOffset {
   const checks = { partition: checkPartition, offset: wholeNumber };
-  const context = { call: "topic.records()", name, extras: "all" } as const;
+  const context = { call: "topic.records()", name, results: RECORD_RESULTS };
   return readOptions(value, checks, context);
 }
 

@@ -7,13 +7,17 @@
  */
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { STREAMS_PER_SUBJECT_MAX } from "../../core/limits.ts";
-import { callback, type Checks, optional } from "../../core/text/arguments.ts";
+import {
+  callback,
+  type Checks,
+  optional,
+  readOptions,
+} from "../../core/text/arguments.ts";
 import { forEachConcurrently } from "../../core/timing/concurrency.ts";
 import { deferred } from "../../core/timing/deferred.ts";
 import { sleep } from "../../core/timing/time.ts";
 import { isOutage } from "../../core/outcomes.ts";
 import { asProglogError } from "../rpc/error_status.ts";
-import { readOptions } from "../os/options.ts";
 import type { PartitionOffset } from "../rpc/types.ts";
 import {
   type CheckedSubscribeOptions,
@@ -48,6 +52,7 @@ import {
   type TopicInfo,
   type Topics,
 } from "./topics.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** Maximum number of partitions. Each needs a stream, and other calls need some too. */
 const PARTITIONS_MAX = STREAMS_PER_SUBJECT_MAX - 96;
@@ -59,8 +64,11 @@ const RESTART_DELAY_MS = 20;
 const CONCURRENT_CALLS = 64;
 
 /** The options of `TopicClient.subscribe`. */
-export interface TopicSubscribeOptions
-  extends Omit<SubscribeOptions, "log" | "appendTimes" | "offset" | "onLease"> {
+export interface TopicSubscribeOptions extends
+  Omit<
+    SubscribeOptions,
+    "log" | "topic" | "appendTimes" | "offset" | "onLease"
+  > {
   /**
    * The argument of `start`, as in `TopicClient.records`. Both apply only if
    * partition 0 does not have the cursor yet. Otherwise a partition without the
@@ -88,9 +96,17 @@ export interface SubscribedTopicRecord extends TopicRecord {
   ack(): void;
 }
 
-const { log: _log, appendTimes: _appendTimes, ...SHARED_CHECKS } =
-  SUBSCRIBE_CHECKS;
-const CHECKS = {
+const {
+  log: _log,
+  topic: _topic,
+  appendTimes: _appendTimes,
+  ...SHARED_CHECKS
+} = SUBSCRIBE_CHECKS;
+/**
+ * Validators for the fields of {@link TopicSubscribeOptions}.
+ * @internal
+ */
+export const TOPIC_SUBSCRIBE_CHECKS = {
   ...SHARED_CHECKS,
   onLease: optional(callback<NonNullable<TopicSubscribeOptions["onLease"]>>()),
 } satisfies Checks<TopicSubscribeOptions>;
@@ -113,7 +129,7 @@ export interface SubscriberDependencies extends ReaderDependencies {
  * @internal
  */
 type CheckedOptions =
-  & Omit<CheckedSubscribeOptions, "log" | "appendTimes" | "onLease">
+  & Omit<CheckedSubscribeOptions, "log" | "topic" | "appendTimes" | "onLease">
   & { readonly onLease: TopicSubscribeOptions["onLease"] };
 
 /**
@@ -123,7 +139,9 @@ type CheckedOptions =
 export function checkTopicSubscribeOptions(
   options: TopicSubscribeOptions,
 ): CheckedOptions {
-  return readOptions(options, CHECKS, { call: "topic.subscribe()" });
+  return readOptions(options, TOPIC_SUBSCRIBE_CHECKS, {
+    call: "topic.subscribe()",
+  });
 }
 
 /**
@@ -210,6 +228,7 @@ export class TopicSubscription
    * @throws {ProglogError} `fenced` if a lease was lost.
    */
   flush(): Promise<void> {
+    checkArgumentCount("subscription.flush()", arguments, []);
     const flush = (lease: Subscription): Promise<void> => lease.flush();
     return forEachConcurrently(this.#leases, CONCURRENT_CALLS, flush);
   }
@@ -412,6 +431,7 @@ export class TopicSubscription
         log,
         start: "earliest",
         offset: 0,
+        topic: undefined,
         appendTimes: undefined,
         signal: undefined,
         onWarning: this.#warn,

@@ -4,11 +4,12 @@ import {
   describeType,
   flag,
   invalidArgumentError,
+  nonEmptyText,
+  omittable,
   optional,
+  readOptions,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
-import { deletionTarget } from "./arguments.ts";
 import { type JobId, jobId } from "./new_jobs.ts";
 import {
   checkMode,
@@ -44,9 +45,9 @@ export interface TopicTrimOptions extends TopicErasureOptions {
 }
 
 const TRIM_CHECKS = {
-  before: optional(checkBefore),
+  before: omittable(checkBefore),
   eraseResults: optional(flag),
-  eraseResultOf: optional(jobId),
+  eraseResultOf: omittable(jobId),
   mode: checkMode,
 } satisfies Checks<Partial<TopicTrimOptions>>;
 
@@ -56,18 +57,14 @@ export async function trimTopic(
   name: string,
   options: TopicTrimOptions | TopicErasureOptions,
 ): Promise<Plan> {
-  const checked = readOptions(options, TRIM_CHECKS, {
-    call: "topic.trim()",
-    selectors: ["before", "eraseResultOf"],
-    isDestructive: !isDryRun(options?.mode),
-  });
+  const checked = readOptions(options, TRIM_CHECKS, { call: "topic.trim()" });
   const { eraseResults = false, eraseResultOf = "", mode } = checked;
   const isErasure = eraseResults || eraseResultOf !== "";
   const before = isErasure
     ? checked.before
     : checkBefore(checked.before, "before");
   const { trim } = TopicRecords.method;
-  const topic = deletionTarget(name, "topic", mode);
+  const topic = nonEmptyText(name, "topic");
   const erasure = { topic, eraseResults, eraseResultOf };
   // An older leader would delete the records and keep the results.
   if (isErasure) {

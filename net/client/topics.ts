@@ -8,14 +8,15 @@ import {
   invalidArgumentError,
   listOf,
   mapOf,
+  nonEmptyText,
   optional,
+  readOptions,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
-import { readOptions } from "../os/options.ts";
 import { Logs } from "../rpc/gen/proglog/v1/logs_pb.ts";
 import {
   ConfigOperation,
@@ -25,7 +26,7 @@ import {
 } from "../rpc/gen/proglog/v1/topics_pb.ts";
 import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
 import type { LeaderCall } from "./unary.ts";
-import { deletionTarget, logName } from "./arguments.ts";
+import { checkArgumentCount } from "./arguments.ts";
 
 /** The name, partition count and configuration of a topic. */
 export interface TopicDefinition {
@@ -144,6 +145,7 @@ export class Topics {
    * set, only names that start with it are listed.
    */
   async *list(options: { prefix?: string } = {}): AsyncGenerator<TopicInfo> {
+    checkArgumentCount("topics.list()", arguments, ["options"]);
     const { prefix = "" } = readOptions(options, LIST_CHECKS, {
       call: "topics.list()",
     });
@@ -169,19 +171,22 @@ export class Topics {
     settings: NewTopic = {},
     mode: Mode = "do",
   ): Promise<TopicDefinition> {
+    checkArgumentCount("topics.create()", arguments, [
+      "name",
+      "settings",
+      "mode",
+    ]);
     const { partitionCount = 1, configs = {} } = readOptions(
       settings,
       NEW_TOPIC_CHECKS,
       {
         call: "topics.create()",
-        isWrite: true,
         name: "settings",
-        critical: ["partitionCount", "configs"],
       },
     );
     return toDefinition(
       await this.#callLeader(Service.method.create, {
-        name: logName(name, "name"),
+        name: nonEmptyText(name, "name"),
         partitionCount,
         configs,
         dryRun: isDryRun(mode),
@@ -201,6 +206,11 @@ export class Topics {
     settings: NewTopic = {},
     mode: Mode = "do",
   ): Promise<TopicDefinition & { readonly existed: boolean }> {
+    checkArgumentCount("topics.ensure()", arguments, [
+      "name",
+      "settings",
+      "mode",
+    ]);
     try {
       return { ...await this.create(name, settings, mode), existed: false };
     } catch (error) {
@@ -225,11 +235,12 @@ export class Topics {
     name: string,
     options: { partitions?: boolean } = {},
   ): Promise<TopicInfo> {
+    checkArgumentCount("topics.describe()", arguments, ["name", "options"]);
     const { partitions = false } = readOptions(options, DESCRIBE_CHECKS, {
       call: "topics.describe()",
     });
     const request = {
-      name: logName(name, "name"),
+      name: nonEmptyText(name, "name"),
       includePartitions: partitions,
     };
     const response = await this.#callLeader(Service.method.describe, request);
@@ -249,14 +260,14 @@ export class Topics {
     changes: TopicChanges,
     mode: Mode = "do",
   ): Promise<ChangedTopic> {
+    checkArgumentCount("topics.set()", arguments, ["name", "changes", "mode"]);
     const dryRun = isDryRun(mode);
     const { configs = {}, unset = [] } = readOptions(changes, CHANGES_CHECKS, {
       call: "topics.set()",
       name: "changes",
-      isDestructive: !dryRun,
     });
     // An older leader would apply the change without reporting what it deletes.
-    await this.describe(deletionTarget(name, "name", mode));
+    await this.describe(nonEmptyText(name, "name"));
     const response = await this.#callLeader(Service.method.configure, {
       name,
       changes: [
@@ -285,8 +296,13 @@ export class Topics {
     partitionCount: WholeNumber,
     mode: Mode = "do",
   ): Promise<TopicDefinition & { readonly warnings?: readonly string[] }> {
+    checkArgumentCount("topics.grow()", arguments, [
+      "name",
+      "partitionCount",
+      "mode",
+    ]);
     const response = await this.#callLeader(Service.method.grow, {
-      name: logName(name, "name"),
+      name: nonEmptyText(name, "name"),
       partitionCount: checkPartitionCount(partitionCount, "partitionCount"),
       dryRun: isDryRun(mode),
     });
@@ -305,8 +321,9 @@ export class Topics {
    * @throws {ProglogError} `not_found` if the topic does not exist.
    */
   async delete(name: string, mode: Mode = "do"): Promise<Plan> {
+    checkArgumentCount("topics.delete()", arguments, ["name", "mode"]);
     const response = await this.#callLeader(Logs.method.delete, {
-      name: deletionTarget(name, "name", mode),
+      name: nonEmptyText(name, "name"),
       dryRun: isDryRun(mode),
       wholeTopic: true,
     });

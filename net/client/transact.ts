@@ -15,12 +15,13 @@ import {
   omittable,
   optional,
   type OptionChecks,
+  readOptions,
   text,
+  whenPresent,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { encodeRecords } from "../../core/log/record/record.ts";
-import { readOptions, warnOnce } from "../os/options.ts";
 import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
@@ -46,13 +47,19 @@ import {
   type BatchInput,
   encodeBatch,
   type EncodedRecords,
-  REFUSE_MISTAKES,
 } from "./records.ts";
 import { sendIdempotent, type WriterDependencies } from "./topic_writer.ts";
+import { type LeaderCall } from "./unary.ts";
+import {
+  type CheckedSelector,
+  type LogSelector,
+  resolveLog,
+  SELECTOR_CHECKS,
+} from "./selectors.ts";
 
 /**
- * The changes that `ProglogClient.transact` applies, all or none. A list, a condition,
- * a target or `records` may be omitted, but must not be null.
+ * The changes that `ProglogClient.transact` applies, all or none. A list must not be
+ * null. A condition, a target or `records` may be omitted, but must otherwise have a value.
  */
 export interface Transaction {
   /** Up to 100 appends, each to a different log, with 4 MiB of records in total. */
@@ -118,9 +125,7 @@ export interface TransactionAppend extends RecordOptions {
 }
 
 /** The commit of an existing cursor in a transaction. */
-export interface TransactionCommit {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
+export interface TransactionCommit extends LogSelector {
   /** The name of the cursor. */
   readonly cursor: string;
   /**
@@ -135,9 +140,7 @@ export interface TransactionCommit {
 }
 
 /** A job that a transaction completes. */
-export interface TransactionJob {
-  /** The name of the log. Defaults to "default". */
-  readonly log?: string;
+export interface TransactionJob extends LogSelector {
   /** The name of the queue. */
   readonly queue: string;
   /** The name of the worker that holds the job. */
@@ -213,27 +216,26 @@ export const NEW_JOB_CHECKS = {
 } satisfies Checks<NewJob>;
 
 const APPEND_CHECKS = {
-  log: optional(text),
-  topic: optional(text),
+  ...SELECTOR_CHECKS,
   // `encodeBatch` validates the records.
   records: optional((value) => value as BatchInput),
-  newJobs: omittable(listOf(strictObject(NEW_JOB_CHECKS))),
-  expectNextOffset: omittable(wholeNumber),
-  expectLogId: omittable(wholeNumber),
-  expectKeys: omittable(listOf(strictObject(KEY_CONDITION_CHECKS))),
+  newJobs: omittable(listOf(objectOf(NEW_JOB_CHECKS))),
+  expectNextOffset: whenPresent("expectNextOffset", wholeNumber),
+  expectLogId: whenPresent("expectLogId", wholeNumber),
+  expectKeys: whenPresent("expectKeys", listOf(objectOf(KEY_CONDITION_CHECKS))),
   ...RECORD_OPTION_CHECKS,
 } satisfies Checks<TransactionAppend>;
 
 const COMMIT_CHECKS = {
-  log: optional(text),
+  ...SELECTOR_CHECKS,
   cursor: text,
-  from: omittable(wholeNumber),
+  from: whenPresent("from", wholeNumber),
   nextOffset: wholeNumber,
   epoch: omittable(wholeNumber),
 } satisfies Checks<TransactionCommit>;
 
 const JOB_CHECKS = {
-  log: optional(text),
+  ...SELECTOR_CHECKS,
   queue: text,
   worker: text,
   offset: wholeNumber,
@@ -250,23 +252,10 @@ export const CONDITIONS = Object.keys(APPEND_CHECKS).filter((name) =>
   name.startsWith("expect")
 );
 
-/**
- * The fields without which a transaction does less, or has fewer conditions.
- * @internal
- */
-export const CRITICAL_FIELDS = [
-  "appends",
-  "commits",
-  "jobs",
-  "idempotencyKey",
-  "from",
-  ...CONDITIONS,
-];
-
-const checkTransaction = strictObject({
+const checkTransaction = objectOf({
   appends: omittable(listOf(checkAppend)),
-  commits: omittable(listOf(strictObject(COMMIT_CHECKS))),
-  jobs: omittable(listOf(strictObject(JOB_CHECKS))),
+  commits: omittable(listOf(objectOf(COMMIT_CHECKS))),
+  jobs: omittable(listOf(objectOf(JOB_CHECKS))),
   idempotencyKey: omittable(text),
   idempotencyTtlMs: omittable(wholeNumber),
 });
@@ -276,7 +265,10 @@ const checkTransaction = strictObject({
  * @internal
  */
 export async function transact(
-  deps: Omit<WriterDependencies, "topic"> & { readonly random: Random },
+  deps: Omit<WriterDependencies, "topic"> & {
+    readonly random: Random;
+    readonly callLeader: LeaderCall;
+  },
   incompleteReads: IncompleteReads,
   transaction: Transaction,
   retry: Retry = (send) => send(),
@@ -305,6 +297,11 @@ export async function transact(
       expectKeys,
     };
   });
+  const parts = [...checked.commits ?? [], ...checked.jobs ?? []];
+  for (const topic of new Set(parts.flatMap(({ topic }) => topic ?? []))) {
+    const call = "a commit or a job of transact()";
+    await resolveLog(deps.callLeader, { topic }, { call });
+  }
   const commits = (checked.commits ?? []).map(withDefaults);
   const jobs = (checked.jobs ?? []).map(withDefaults);
   const { idempotencyKey, idempotencyTtlMs } = checked;
@@ -400,39 +397,25 @@ export function encodeAppend(
   const { records = [] } = append;
   return Array.isArray(records) && records.length === 0
     ? { records: EMPTY_BYTES, count: 0 }
-    : encodeBatch(
-      records,
-      createRecordTransform(append, clock),
-      REFUSE_MISTAKES,
-    );
+    : encodeBatch(records, createRecordTransform(append, clock));
 }
 
 function withDefaults<
-  Part extends { log: string | undefined; epoch: number | undefined },
->(part: Part): Part & { log: string; epoch: number } {
-  return { ...part, log: part.log ?? "", epoch: part.epoch ?? 0 };
+  Part extends CheckedSelector & { epoch: number | undefined },
+>(
+  { topic, ...part }: Part,
+): Omit<Part, "topic"> & { log: string; epoch: number } {
+  return { ...part, log: part.log ?? topic ?? "", epoch: part.epoch ?? 0 };
 }
 
-/**
- * Returns a check for an object that rejects unknown fields, because ignoring a
- * misspelled part or condition would apply the rest of the transaction without it.
- */
-function strictObject<C extends OptionChecks>(
-  checks: C,
-): Check<CheckedOptions<C>> {
-  return (value, name) => {
-    const call = "transact()";
-    const prefix = name === "transaction" ? "" : `${name}.`;
-    const checked = readOptions(value, checks, {
-      call,
+/** Returns a check for the transaction or one of its parts. */
+function objectOf<C extends OptionChecks>(checks: C): Check<CheckedOptions<C>> {
+  return (value, name) =>
+    readOptions(value, checks, {
+      call: "transact()",
       name,
-      prefix,
-      isStrict: true,
+      prefix: name === "transaction" ? "" : `${name}.`,
     });
-    checkTarget(Object(value), prefix);
-    warnAboutUndefined(Object(value), CRITICAL_FIELDS, call);
-    return checked;
-  };
 }
 
 /**
@@ -443,7 +426,7 @@ export function checkAppend(
   value: unknown,
   name: string,
 ): CheckedOptions<typeof APPEND_CHECKS> {
-  const append = strictObject(APPEND_CHECKS)(value, name);
+  const append = objectOf(APPEND_CHECKS)(value, name);
   if (append.newJobs !== undefined) {
     const option = Object.keys(RECORD_OPTION_CHECKS).find((option) =>
       Object(append)[option] !== undefined
@@ -463,46 +446,8 @@ export function checkAppend(
     });
   }
   if (CONDITIONS.some((field) => fields[field] !== undefined)) return append;
-  if (!append.log && !append.topic) {
-    throw invalidArgumentError(name, {
-      actual: describeType(value),
-      expected: "an append with records or a condition",
-    });
-  }
-  warnOnce(
-    "an append without records or a condition only checks that its topic exists",
-  );
-  return append;
-}
-
-/** Checks that a null or empty `log` or `topic` does not select the default log. */
-function checkTarget(part: Record<string, unknown>, prefix: string): void {
-  const field = ["log", "topic"].find((name) => name in part);
-  if (field === undefined || part["log"] || part["topic"]) return;
-  // Programs commonly pass on an optional parameter of their own.
-  if (part["log"] === undefined && part["topic"] === undefined) {
-    return warnOnce(
-      `transact() uses the topic "default", because "${field}" is undefined`,
-    );
-  }
-  throw invalidArgumentError(prefix + field, {
-    actual: part[field] === "" ? "an empty string" : describeType(part[field]),
-    expected: `the name of a ${field}`,
+  throw invalidArgumentError(name, {
+    actual: "neither",
+    expected: "an append with records or a condition",
   });
-}
-
-/**
- * Warns about each of the named fields that is present but undefined.
- * @internal
- */
-export function warnAboutUndefined(
-  fields: Record<string, unknown>,
-  names: readonly string[],
-  call: string,
-): void {
-  for (const name of names) {
-    if (name in fields && fields[name] === undefined) {
-      warnOnce(`${call} ignores "${name}", which is undefined`);
-    }
-  }
 }

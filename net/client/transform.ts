@@ -17,6 +17,8 @@ import {
   invalidArgumentError,
   listOf,
   optional,
+  type OptionChecks,
+  readOptions,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
@@ -50,6 +52,7 @@ import {
   type TransactionAppend,
   type TransactionCommit,
 } from "./transact.ts";
+import { CURSOR_RESULTS } from "./cursors.ts";
 
 /** The size of the keys, values and headers at which a batch is full. */
 const BATCH_BYTES_TARGET = 512 * 1024;
@@ -113,8 +116,8 @@ interface TransformTask<Input> extends TransformEnvironment {
 }
 
 /**
- * Runs a transform until its signal is aborted or its client closes. `prepare` validates
- * the options of the subscription.
+ * Runs a transform until its signal is aborted or its client closes. `prepare` creates
+ * the subscription.
  * @internal
  */
 export async function transform<
@@ -122,11 +125,20 @@ export async function transform<
   Options extends TransformOptions | TopicTransformOptions,
 >(
   env: TransformEnvironment,
-  { options, handler }: { options: Options; handler: TransformHandler<Input> },
+  { options, handler, subscribeChecks }: {
+    options: Options;
+    handler: TransformHandler<Input>;
+    subscribeChecks: OptionChecks;
+  },
   prepare: (
     options: Omit<Options, "recordsMax" | "onCommit">,
   ) => Subscribe<Input>,
 ): Promise<void> {
+  readOptions(options, {
+    ...subscribeChecks,
+    recordsMax: checkRecordsMax,
+    onCommit: optional(callback()),
+  }, { call: "transform()", results: CURSOR_RESULTS });
   const { recordsMax, onCommit, ...subscribeOptions } = Object(
     options,
   ) as Options;
@@ -137,7 +149,6 @@ export async function transform<
   );
   const subscribe = prepare({ ...subscribeOptions, onWarning });
   callback()(handler, "handler");
-  optional(callback())(onCommit, "onCommit");
   const closing = new AbortController();
   const signal = options.signal
     ? AbortSignal.any([options.signal, closing.signal])

@@ -17,9 +17,9 @@ import {
   mapOf,
   oneOf,
   optional,
+  readOptions,
   text,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
 import { TIMINGS_LAN, TIMINGS_LOCAL } from "../../core/swim/swim_timings.ts";
 import { SERF_TIMINGS } from "../../core/swim/serf/context.ts";
 import type { GossipEvent } from "../../core/swim/serf/events.ts";
@@ -95,7 +95,6 @@ export async function createMemberlist(
 ): Promise<GossipNode> {
   const options = readOptions(rawOptions, OPTION_CHECKS, {
     call: "createMemberlist()",
-    critical: ["secretKey"],
   });
   const { name, bindAddr, advertiseAddr, tags = {}, secretKey } = options;
   const onEvent = options.onEvent ?? (() => undefined);

@@ -1,18 +1,10 @@
 /**
- * Reads the options of a public function and reports unknown options as process
- * warnings. It imports nothing from the runtime, because the resumable store
- * also runs where only web APIs exist.
+ * Emits the process warnings of the libraries. It imports nothing from the runtime,
+ * because it also runs where only web APIs exist.
  */
-import {
-  type CheckedOptions,
-  type OptionChecks,
-  type OptionsPolicy,
-  parseOptions,
-} from "../../core/text/arguments.ts";
 
 /**
- * Maximum number of distinct warnings. It bounds memory use if a caller passes
- * many different unknown options.
+ * Maximum number of distinct warnings. It bounds memory use.
  */
 const WARNINGS_MAX = 100;
 
@@ -24,24 +16,12 @@ const emittedKeys = new Set<string>();
 let warningHandler: ((message: string) => void) | undefined;
 
 /**
- * Validates an options object, and warns about unknown options. Throws
- * `invalid_argument`.
- */
-export function readOptions<C extends OptionChecks>(
-  value: unknown,
-  checks: C,
-  policy: OptionsPolicy<keyof C & string>,
-): CheckedOptions<C> {
-  return parseOptions(value, checks, { ...policy, warn: warnOnce });
-}
-
-/**
  * Emits a process warning, unless one with the same `key` was emitted before. The
  * default key is the message.
  */
 export function warnOnce(
   message: string,
-  { key = message, code = "PROGLOG_UNKNOWN_OPTION" }: WarningOptions = {},
+  { key = message, code = "PROGLOG_WARNING" }: WarningOptions = {},
 ): void {
   if (emittedKeys.has(key) || emittedKeys.size >= WARNINGS_MAX) return;
   emittedKeys.add(key);

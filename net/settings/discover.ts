@@ -6,7 +6,7 @@ import { homedir } from "node:os";
 import process from "node:process";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { findClosestMatch } from "../../core/text/closest_match.ts";
+import { findClosestMatch, isTypo } from "../../core/text/closest_match.ts";
 import { findShellSyntax } from "../../core/text/shell_syntax.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import { configDirectory } from "../auth/security_files.ts";
@@ -31,12 +31,9 @@ import {
   toVariableName,
 } from "./sources.ts";
 import { selectToken, type TokenSetting } from "./token.ts";
-import { isTypo } from "../../core/text/unknown_options.ts";
-import { warnOnce } from "../os/options.ts";
 import {
   checkLiteral,
   configEntries,
-  formatUnknownKey,
   type ParseResult,
   parseSwitch,
   parseTexts,
@@ -125,26 +122,19 @@ async function readSettings(
   const contextName = getSingleValue(lookUpVariable("context"));
   const context = selectContext(file, contextName, env);
   if (file === undefined) return { settings: lookUpVariable, context };
-  for (const key of [...file.values.keys(), ...context.keys()]) {
+  for (const [key] of configEntries(file)) {
     const name = findMisspeltSetting(key);
-    if (name === undefined || lookUpVariable(name) || context.has(name)) {
-      continue;
-    }
-    if (file.values.has(name) && !context.has(key)) continue;
+    if (name === undefined) continue;
     const message = `unknown key ${key} in ${file.path}. Did you mean ${name}?`;
     throw new ProglogError("invalid_argument", message);
-  }
-  for (const [key] of configEntries(file)) {
-    if (resemblesSetting(key)) {
-      warnOnce(`ignoring the ${formatUnknownKey(key, file.path, SETTINGS)}`);
-    }
   }
   const addr = context.get("addr") ?? file.values.get("addr");
   if (
     addr !== undefined && `${addr}`.trim() === "" && !lookUpVariable("addr")
   ) {
-    warnOnce(
-      `the key addr in ${file.path} is empty, so the client may use another cluster`,
+    throw new ProglogError(
+      "invalid_argument",
+      `the key addr in ${file.path} is empty`,
     );
   }
   return {
@@ -154,23 +144,15 @@ async function readSettings(
   };
 }
 
-/** Reports whether a key misspells a setting that the library reads. */
-export function resemblesSetting(key: string): boolean {
-  return !SETTINGS.includes(key) &&
-    (findMisspeltSetting(key) !== undefined ||
-      SETTINGS.some((name) =>
-        isTypo(key, name) || isTypo(`${key}-file`, name)
-      ));
-}
-
 /**
- * Returns the setting for a cluster that a key misspells, if any. The library ignores
- * other unknown keys, which may be options of commands.
+ * Returns the setting of the library that a key misspells, if any. Any other key may be
+ * an option of a command.
  */
 export function findMisspeltSetting(key: string): string | undefined {
-  if (CLUSTER_SETTINGS.includes(key)) return undefined;
+  if (SETTINGS.includes(key)) return undefined;
   const word = key.toLowerCase().replace(/^address(es)?$/, "addr");
-  return findClosestMatch(word, CLUSTER_SETTINGS);
+  return findClosestMatch(word, CLUSTER_SETTINGS) ??
+    SETTINGS.find((name) => isTypo(key, name) || isTypo(`${key}-file`, name));
 }
 
 function readVariable(name: string, env: Environment): Setting | undefined {

@@ -12,8 +12,6 @@ import { type NewRecord } from "../../../core/log/record/record.ts";
 import {
   encodeLatin1,
   type Fields,
-  formatIgnoredField,
-  type IgnoredField,
 } from "../../../core/log/record/record_forms.ts";
 import { toNewRecord } from "../../../core/log/record/record_input.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -120,12 +118,13 @@ export class JsonRecordParser {
   #parse(json: Uint8Array, source: InputLocation): InputRecord {
     const fields = parseFields(json, source);
     try {
-      const record = readJsonRecord(this.#omitTopic(fields), {
+      const { partition, ...recordFields } = this.#omitTopic(fields);
+      const record = readJsonRecord(recordFields, {
         isBase64: this.#isBase64,
         hasEncoder: this.#hasEncoder,
         unknownFieldHint: "without --json-input the whole line is the value",
       });
-      this.#onRecord?.(record, fields["partition"] ?? undefined);
+      this.#onRecord?.(record, partition ?? undefined);
       this.#warnIfJobId(record, source);
       // Only the output of a consumer has an offset.
       if ("offset" in fields) this.#warnIfBase64(fields, source);
@@ -273,8 +272,7 @@ export function toReason({ message }: Error): string {
 }
 
 /**
- * Converts a parsed record with the client's reader. Throws `invalid_argument` if a
- * field would be ignored, except for "partition", which the caller handles.
+ * Converts a parsed record with the client's reader. Throws `invalid_argument`.
  */
 export function readJsonRecord(
   value: unknown,
@@ -284,17 +282,9 @@ export function readJsonRecord(
     readonly unknownFieldHint: string;
   },
 ): InputRecord {
-  const onIgnored = (field: IgnoredField, prefix: string): void => {
-    if (field.name === "partition" && prefix === "") return;
-    const hint = field.kind === "unrelated" ? `; ${unknownFieldHint}` : "";
-    throw new ProglogError(
-      "invalid_argument",
-      `Cannot use ${formatIgnoredField(field, prefix)}${hint}`,
-    );
-  };
   const { fields, origins } = splitSchemaFields(value, { hasEncoder });
   try {
-    const record = toNewRecord(fields, "", { isBase64, onIgnored });
+    const record = toNewRecord(fields, "", { isBase64, unknownFieldHint });
     return origins === undefined ? record : { ...record, origins };
   } catch (error) {
     throw isProglogError(error) ? addJsonHint(error) : error;

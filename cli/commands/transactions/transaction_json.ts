@@ -115,14 +115,11 @@ function readRecord(
   { isBase64 = false, hasEncoder = false }: JsonRecordParserOptions,
 ): InputRecord {
   try {
-    const record = readJsonRecord(value, {
+    return readJsonRecord(value, {
       isBase64,
       hasEncoder,
       unknownFieldHint: JSON_VALUE_HINT,
     });
-    // The client warns about a partition.
-    const { partition } = value as Fields;
-    return { ...record, ...(partition !== undefined && { partition }) };
   } catch (cause) {
     if (!isProglogError(cause)) throw cause;
     throw inputError(`${path}: ${toReason(cause)}`, cause);

@@ -1,10 +1,10 @@
 /**
  * Translates the JSON forms of a record, as `consume --json` and `kcat -J` print them,
- * to the fields of the client's form, and reports the fields that have no effect.
+ * to the fields of the client's form, and refuses a field that would have no effect.
  * record_input.ts validates the result.
  */
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";
-import { isProglogError } from "../../errors.ts";
+import { ProglogError } from "../../errors.ts";
 import { quoteName } from "../../names.ts";
 import {
   describeType,
@@ -12,30 +12,18 @@ import {
   invalidArgumentError,
   wholeNumber,
 } from "../../text/arguments.ts";
-import { GUARANTEE_HINTS, isTypo } from "../../text/unknown_options.ts";
+import { findIntendedName } from "../../text/closest_match.ts";
 import { FLAG_FIELDS, TIMESTAMP_MIN_MS } from "./record.ts";
 
 /** The unchecked fields of a record or a header. */
 export type Fields = Record<string, unknown>;
 
-/** A field of a record or a header that has no effect. */
-export interface IgnoredField {
-  readonly name: string;
-  /**
-   * A "mistake" was meant to be a part of the record. A "misplaced" field belongs
-   * elsewhere. An "unrelated" one is presumably the caller's own, such as a row's ID.
-   */
-  readonly kind: "mistake" | "misplaced" | "unrelated";
-  /** The problem with the field, or a suggested correction. */
-  readonly reason: string;
-}
-
 /** The options of the reader of records. */
 export interface RecordReadOptions {
   /** Whether the strings in "key" and "value" are base64. */
   readonly isBase64?: boolean;
-  /** Called for each ignored field. It may throw to refuse the record. */
-  readonly onIgnored?: (field: IgnoredField, prefix: string) => void;
+  /** Advice for the error about an unknown field of a record. */
+  readonly unknownFieldHint?: string;
 }
 
 /** A function that converts a field and stores it in `target`. Throws `invalid_argument`. */
@@ -46,14 +34,9 @@ interface Form {
   /** The fields that need no translation. */
   readonly plain: ReadonlySet<string>;
   readonly translations: ReadonlyMap<string, Translation>;
-  /** The fields that errors list, and whose misspellings are recognized. */
+  /** The fields that errors list. */
   readonly main: readonly string[];
-  /** A cache of the main fields that each unknown name may misspell. */
-  readonly misspellings: Map<string, readonly string[]>;
 }
-
-/** The maximum number of names in `Form.misspellings`. */
-const MISSPELLINGS_MAX = 256;
 
 const RECORD_FORM: Form = {
   plain: new Set([
@@ -67,7 +50,6 @@ const RECORD_FORM: Form = {
     "tombstone",
     // The position of a consumed record is not stored.
     "offset",
-    "partition",
     "appendTimeMs",
     "append_time_ms",
   ]),
@@ -79,7 +61,6 @@ const RECORD_FORM: Form = {
       [name, storeFlag(bit)] as const
     ),
   ]),
-  misspellings: new Map(),
   main: [
     "value",
     "value_base64",
@@ -98,20 +79,21 @@ const HEADER_FORM: Form = {
     ["value_base64", storeAs("value", decodeBase64)],
     ["is_null", storeAs("isNull", flag)],
   ]),
-  misspellings: new Map(),
   main: ["name", "value", "value_base64", "is_null"],
 };
 
-const APPEND_OPTION = "it is an option of the whole append";
-const MISPLACED_FIELDS: ReadonlyMap<string, string> = new Map([
-  ...GUARANTEE_HINTS,
-  ["log", APPEND_OPTION],
-  ["topic", APPEND_OPTION],
-  ["expectNextOffset", APPEND_OPTION],
-  ["delayMs", APPEND_OPTION],
-  ["delay", '"delayMs" is an option of the whole append'],
-  ["timestamp", 'did you mean "timestamp_ms"?'],
+/**
+ * The other fields of a record or a job that a read has returned. They describe its
+ * delivery, and are accepted only beside its "offset".
+ */
+const DELIVERY_FIELDS: ReadonlySet<string> = new Set([
+  ...["topic", "partition", "ack", "key_schema_error", "value_schema_error"],
+  ...["id", "data", "attempt", "redelivered", "signal"],
+  ...["done", "retry", "postpone", "dead", "release"],
 ]);
+
+const JSON_HINT =
+  'to store an object, pass it as the field "json"; options such as "topic" belong to the call';
 
 const KCAT_FIELDS = [
   "topic",
@@ -139,8 +121,7 @@ export function translateRecord(
     prefix,
     options,
   );
-  const ignored = findIgnoredField(fields);
-  if (ignored !== undefined) options.onIgnored?.(ignored, prefix);
+  checkFields(fields, prefix);
   return fields;
 }
 
@@ -158,7 +139,7 @@ function translate(
   input: Fields,
   form: Form,
   prefix: string,
-  { isBase64, onIgnored }: RecordReadOptions,
+  { isBase64, unknownFieldHint = JSON_HINT }: RecordReadOptions,
 ): Fields {
   let fields = input;
   if (isBase64) {
@@ -171,16 +152,13 @@ function translate(
     if (form.plain.has(name)) continue;
     const translation = form.translations.get(name);
     if (translation === undefined) {
-      onIgnored?.(describeUnknownField(input, name, form), prefix);
+      const isRecord = form === RECORD_FORM;
+      if (isRecord && DELIVERY_FIELDS.has(name) && "offset" in input) continue;
+      const hint = isRecord ? `; ${unknownFieldHint}` : "";
+      throw unknownFieldError(name, form, { prefix, hint });
     } else if (isPresent(input[name])) {
       if (fields === input) fields = copyFields(input, form.plain);
-      try {
-        translation(fields, input[name], name);
-      } catch (error) {
-        if (!isProglogError(error)) throw error;
-        const reason = error.message.replace(`Invalid ${name}: `, "");
-        onIgnored?.({ name, kind: "mistake", reason }, prefix);
-      }
+      translation(fields, input[name], prefix + name);
     }
   }
   return fields;
@@ -193,38 +171,24 @@ function copyFields(input: Fields, names: Iterable<string>): Fields {
   return copy;
 }
 
-/** Returns a known field that has no effect, given its type or the other fields. */
-function findIgnoredField(fields: Fields): IgnoredField | undefined {
-  const { value, json, tombstone, flags, partition, offset } = fields;
+/** Throws `invalid_argument` if a known field could have no effect. */
+function checkFields(
+  { value, json, tombstone, flags }: Fields,
+  prefix: string,
+): void {
   if (isPresent(json) && isPresent(value)) {
-    return {
-      name: "json",
-      kind: "mistake",
-      reason: 'the record also has "value"',
-    };
+    throw invalidArgumentError(`${prefix}json`, {
+      actual: "both",
+      expected: '"value" or "json"',
+    });
   }
-  if (isPresent(tombstone) && typeof tombstone !== "boolean") {
-    return {
-      name: "tombstone",
-      kind: "mistake",
-      reason: "expected true or false",
-    };
-  }
+  if (isPresent(tombstone)) flag(tombstone, `${prefix}tombstone`);
   if (isPresent(flags) && !isBitSet(flags)) {
-    return {
-      name: "flags",
-      kind: "misplaced",
-      reason: "expected the flags of a consumed record",
-    };
+    throw invalidArgumentError(`${prefix}flags`, {
+      actual: describeType(flags),
+      expected: "the flags of a consumed record",
+    });
   }
-  if (isPresent(partition) && offset === undefined) {
-    return {
-      name: "partition",
-      kind: "misplaced",
-      reason: "a record cannot select its partition",
-    };
-  }
-  return undefined;
 }
 
 /** Converts a timestamp, which is negative before 1970. Throws `invalid_argument`. */
@@ -248,34 +212,22 @@ export function isBitSet(value: unknown): value is number {
   return typeof value === "number" && value >>> 0 === value;
 }
 
-function describeUnknownField(
-  input: Fields,
+function unknownFieldError(
   name: string,
-  { main, misspellings }: Form,
-): IgnoredField {
-  const reason = MISPLACED_FIELDS.get(name);
-  if (reason !== undefined) return { name, kind: "misplaced", reason };
-  let similar = misspellings.get(name);
-  if (similar === undefined) {
-    similar = main.filter((field) => isTypo(name, field));
-    if (misspellings.size >= MISSPELLINGS_MAX) misspellings.clear();
-    misspellings.set(name, similar);
-  }
-  const intended = similar.find((field) => !isPresent(input[field]));
-  return intended === undefined
-    ? { name, kind: "unrelated", reason: "it is unknown" }
-    : { name, kind: "mistake", reason: `did you mean "${intended}"?` };
-}
-
-/** Describes an ignored field, as in `the field "kye" of a record: did you mean "key"?`. */
-export function formatIgnoredField(
-  { name, kind, reason }: IgnoredField,
-  prefix: string,
-): string {
-  const { main } = prefix.includes("headers") ? HEADER_FORM : RECORD_FORM;
-  return `the field ${quoteName(name)} of ${
-    prefix.slice(0, -1) || "a record"
-  }: ${kind === "unrelated" ? `expected ${main.join(", ")}` : reason}`;
+  { main }: Form,
+  { prefix, hint }: { readonly prefix: string; readonly hint: string },
+): ProglogError {
+  const suggestion = findIntendedName(name, main);
+  const advice = suggestion === undefined
+    ? `the fields are ${main.join(", ")}${hint}`
+    : `did you mean "${suggestion}"?`;
+  return new ProglogError(
+    "invalid_argument",
+    `Unknown field ${quoteName(name)} of ${
+      prefix.slice(0, -1) || "a record"
+    }: ${advice}`,
+    { details: { argument: prefix + name, ...(suggestion && { suggestion }) } },
+  );
 }
 
 /** Converts a line of `kcat -J`, in which null and empty differ as they do in Kafka. */

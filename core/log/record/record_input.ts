@@ -170,9 +170,7 @@ function findOtherValue(fields: UncheckedFields, prefix: string): Bytes {
 }
 
 /**
- * Returns the flags of a record, so that a consumed record can be produced
- * again. Versions before 0.4.0 ignored both properties, so values of other types
- * are still ignored.
+ * Returns the flags of a record, so that a consumed record can be produced again.
  */
 function toFlags({ flags, tombstone }: UncheckedFields): number {
   const bits = isBitSet(flags) ? flags : 0;
@@ -243,11 +241,7 @@ export function toHeaders(
     const input = typeof header === "object" ? header ?? {} : {};
     const fields = translateHeader(input as Fields, prefix, options);
     const { name, value, isNull } = fields;
-    // A header may lack a value, unless another field may have been meant as one.
-    const isEmpty = value === null || (!("value" in fields) &&
-      Object.entries(input).every(([field, item]) =>
-        field === "name" || item === null || typeof item === "boolean"
-      ));
+    const isEmpty = value === null || !("value" in fields);
     return normalizeHeader({
       name: text(name, `${prefix}name`),
       value: isEmpty ? EMPTY_BYTES : fieldToBytes(value, prefix, "value"),

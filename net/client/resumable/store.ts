@@ -8,7 +8,9 @@ import {
   abortSignal,
   invalidArgumentError,
   milliseconds,
+  oneOf,
   optional,
+  readOptions,
   text,
 } from "../../../core/text/arguments.ts";
 import type { Scheduler } from "../../../core/env.ts";
@@ -24,7 +26,6 @@ import type {
   ResumableStatus,
 } from "./types.ts";
 import { randomToken, toBytes, Writer } from "./writer.ts";
-import { readOptions, warnOnce } from "../../os/options.ts";
 
 /** The settings and the environment of an `AnswerStore`. */
 export interface AnswerStoreOptions {
@@ -78,14 +79,8 @@ export class AnswerStore implements LeasedResumableStore {
   ): Promise<ResumableAcquisition> {
     const id = checkId(rawId);
     const { scheduler, writerTimeoutMs } = this.#options;
-    const isIgnored = options !== undefined && typeof options !== "object";
-    if (isIgnored) {
-      warnOnce(
-        "acquire() ignores its second argument; expected an object with ttlMs",
-      );
-    }
     const { ttlMs = this.#options.ttlMs } = readOptions(
-      isIgnored ? {} : options,
+      options,
       { ttlMs: parseTtl },
       { call: "acquire()" },
     );
@@ -130,13 +125,7 @@ export class AnswerStore implements LeasedResumableStore {
     lease?: ResumableLease,
   ): Promise<boolean> {
     const id = checkId(rawId);
-    if (status !== "done" && status !== "error") {
-      warnOnce(
-        `finalize() treats the status ${
-          quoteName(String(status))
-        } as "done"; expected "done" or "error"`,
-      );
-    }
+    oneOf(["done", "error"])(status, "status");
     const writer = this.#findWriter(id, lease) ??
       await this.#createTemporaryWriter(id, lease);
     try {

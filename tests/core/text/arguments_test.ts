@@ -6,7 +6,7 @@ import {
   milliseconds,
   oneOf,
   optional,
-  parseOptions,
+  readOptions,
   text,
   tryToBytes,
   wholeNumber,
@@ -67,10 +67,10 @@ Deno.test("milliseconds() rejects negative, non-finite, unsafe and non-numeric v
 
 const CHECKS = { log: optional(text), start: optional(oneOf(["a", "b"])) };
 
-Deno.test("parseOptions() rejects a wrong value and an argument that is not an object", () => {
-  const rule = { call: "read()", warn: assert.fail };
+Deno.test("readOptions() rejects a wrong value and an argument that is not an object", () => {
+  const rule = { call: "read()" };
   assertInvalid(
-    (value) => parseOptions(value, CHECKS, rule),
+    (value) => readOptions(value, CHECKS, rule),
     [
       [{ log: 5 }, "Invalid log: expected a string, got a number"],
       [{ start: "c" }, 'Invalid start: expected "a" or "b", got "c"'],
@@ -80,51 +80,52 @@ Deno.test("parseOptions() rejects a wrong value and an argument that is not an o
   );
 });
 
-Deno.test("parseOptions() treats null and undefined as absent", () => {
-  const rule = { call: "read()", warn: assert.fail };
+Deno.test("readOptions() treats null and undefined as absent", () => {
+  const rule = { call: "read()" };
   for (
     const value of [null, undefined, {
       log: undefined,
       start: null,
-      more: undefined,
     }]
   ) {
-    assert.deepEqual(parseOptions(value, CHECKS, rule), {
+    assert.deepEqual(readOptions(value, CHECKS, rule), {
       log: undefined,
       start: undefined,
     });
   }
 });
 
-Deno.test("parseOptions() warns about unknown options, and about typos in data objects", () => {
-  const warningsFor = (value: object, rule = {}) => {
-    const warnings: string[] = [];
-    const warn = (message: string) => warnings.push(message);
-    parseOptions(value, CHECKS, { call: "read()", warn, ...rule });
-    return warnings;
-  };
-  assert.deepEqual(warningsFor({ size: 1, id: 2 }, { extras: ["id"] }), [
-    'read() ignores the unknown option "size"',
-  ]);
-  assert.deepEqual(warningsFor({ size: 1, strat: "a" }, { extras: "all" }), [
-    'read() ignores the unknown option "strat"; did you mean "start"?',
-  ]);
+Deno.test("readOptions() refuses an unknown option, and suggests the one that it misspells", () => {
+  const rows = [
+    ...["lgo", "olg", "Log", "logs", "lg", "_log"].map((name) => [name, "log"]),
+    ...["logger", "tag", "constructor", ""].map((name) => [name]),
+  ];
+  for (const [argument = "", suggestion] of rows) {
+    for (const value of ["a", undefined]) {
+      assert.throws(
+        () => readOptions({ [argument]: value }, CHECKS, { call: "read()" }),
+        {
+          code: "invalid_argument",
+          details: { argument, ...(suggestion && { suggestion }) },
+        },
+      );
+    }
+  }
 });
 
-Deno.test("parseOptions() rejects a typo of a critical option unless that option is set", () => {
-  const rule = { call: "read()", critical: ["log"], warn: () => undefined };
-  for (const name of ["lgo", "olg", "Log", "logs", "lg", "lof", "_log"]) {
-    assert.throws(() => parseOptions({ [name]: "a" }, CHECKS, rule), {
+Deno.test("readOptions() accepts the fields of a result only beside its marker", () => {
+  const context = {
+    call: "read()",
+    results: [{ marker: "id", fields: ["size"] }],
+  };
+  assert.equal(
+    readOptions({ log: "a", id: 1, size: 2 }, CHECKS, context).log,
+    "a",
+  );
+  for (const value of [{ size: 2 }, { id: 1, strat: "a" }]) {
+    assert.throws(() => readOptions(value, CHECKS, context), {
       code: "invalid_argument",
-      message: `Unknown option "${name}" for read(); did you mean "log"?`,
     });
-    assert.equal(
-      parseOptions({ [name]: "a", log: "b" }, CHECKS, rule).log,
-      "b",
-    );
-  }
-  for (const name of ["logger", "gol", "tag", ""]) {
-    assert.equal(parseOptions({ [name]: "a" }, CHECKS, rule).log, undefined);
   }
 });
 
@@ -169,7 +170,6 @@ Deno.test("toNewRecords() accepts strings and bytes in every field and names an 
     offset: 3,
     appendTimeMs: 4,
     type: null as never,
-    customer: "anna",
   };
   const [record] = toNewRecords(read);
   assert.deepEqual(record, {
@@ -184,7 +184,7 @@ Deno.test("toNewRecords() accepts strings and bytes in every field and names an 
       [5, "Invalid value: expected a string or bytes, got a number"],
       [{ value: 5 }, "Invalid value: expected a string or bytes, got a number"],
       [{ value: null }, "Invalid value: expected a string or bytes, got null"],
-      [{ a: 1 }, "Invalid value: expected a string or bytes, got an object"],
+      [{ a: 1 }, /^Unknown field "a".*"json"/],
       [new Date(), "Invalid value: expected a string or bytes, got a Date"],
       [Promise.resolve("x"), /value: .*got a Promise/],
       [{ value: new Blob([]) }, /value: .*got a Blob/],

@@ -21,7 +21,7 @@ const ROWS: readonly Row[] = [
   [
     "a log name instead of settings",
     (client, untyped) => client.produce("x", untyped("mail")),
-    "Invalid settings: expected an object with log, expectNextOffset, offsetDeltas, key, headers, delayMs, idempotencyKey, idempotencyTtlMs, got a string",
+    "Invalid settings: expected an object with log, topic, expectNextOffset, offsetDeltas, key, headers, delayMs, idempotencyKey, idempotencyTtlMs, got a string",
   ],
   [
     "a negative expected offset",
@@ -61,7 +61,7 @@ const ROWS: readonly Row[] = [
   ],
   [
     "a cursor without a name",
-    (client, untyped) => client.subscribe(untyped({ name: "c" })),
+    (client, untyped) => client.subscribe(untyped({})),
     "Invalid cursor: expected a string, got undefined",
   ],
   [
@@ -107,7 +107,7 @@ const ROWS: readonly Row[] = [
   [
     "a cursor name instead of options",
     (client, untyped) => client.cursors.get(untyped("billing")),
-    /^Invalid options: expected an object with log, cursor.*, got a string$/,
+    /^Invalid options: expected an object with log, topic, cursor.*, got a string$/,
   ],
   [
     "a commit without an offset",

@@ -19,8 +19,7 @@ Deno.test("the client offers convenience features", async (t) => {
   await t.step("JSON values survive a round trip", async () => {
     const values = [{ a: [1, "é"] }, null, "text", 0];
     await client.produce(values.map((json) => ({ json, key: "k" })));
-    // For backward compatibility, `value` takes precedence over `json`.
-    await client.produce({ value: "plain", json: 1 });
+    await client.produce({ value: "plain" });
     const records = await Array.fromAsync(client.records());
     assert.deepEqual(records.slice(0, 4).map(decodeJson), values);
     assert.throws(() => decodeJson(records[4]), /offset 4.*not valid JSON/);

@@ -13,7 +13,6 @@ import {
   tlsSecurity,
   withAgent,
 } from "../../support/agent_in_process.ts";
-import { captureWarnings } from "../../support/warnings.ts";
 
 /**
  * Runs `test` with the given environment variables, without affecting other
@@ -109,14 +108,19 @@ Deno.test("createClient()", async (t) => {
       },
     );
 
-    await t.step("warns about a token that it does not send", async () => {
-      const warnings = await captureWarnings(async () => {
-        const tls = certificateFiles(directory, "root-client");
-        await createClient({ addrs, token: root }).close();
-        await createClient({ addrs, tls, token: root }).close();
-      });
-      assert.match(warnings[0], /sent only over TLS/);
-      assert.match(warnings[1], /certificate identifies the caller/);
+    await t.step("refuses a token that it would not send", () => {
+      for (
+        const options of [
+          { token: root },
+          { tls: certificateFiles(directory, "root-client"), token: root },
+          { tls: { caFile }, token: root, tokenFile: "other" },
+        ]
+      ) {
+        assert.throws(() => createClient({ addrs, ...options }), {
+          code: "invalid_argument",
+          details: { argument: "token" },
+        });
+      }
     });
 
     await t.step("uses the environment if addrs is absent", async () => {
@@ -149,9 +153,7 @@ Deno.test("createClient()", async (t) => {
           for (
             const options of [{ addrs: undefined }, { addr: "a" }, { url: 1 }]
           ) {
-            await captureWarnings(() =>
-              assert.throws(() => createClient(options), /addrs/)
-            );
+            assert.throws(() => createClient(options), /addrs/);
           }
         }),
     );

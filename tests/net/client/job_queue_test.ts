@@ -401,7 +401,7 @@ Deno.test("JobQueue", async (t) => {
         code: "invalid_argument",
       }, `${call}`);
     }
-    await assert.rejects(queue.add(1, { jobId: "a" }), /the option "id"/);
+    await assert.rejects(queue.add(1, { jobId: "a" }), /options are id,/);
     await assert.rejects(queue.add(1, { id: 1.5 }), /safe integer, got 1\.5/);
   });
 

@@ -4,8 +4,6 @@
  *
  * A row has these fields:
  * - `args`: the arguments;
- * - `deletes`: whether the call deletes or skips data;
- * - `changes`: whether it deletes nothing, but must not be mistaken for a dry run;
  * - `fails`: the error of the call on a single node, if it cannot succeed there;
  * - `unchecked`: the reason why the call does not validate its arguments.
  */
@@ -33,8 +31,6 @@ export function listCalls(archive = "file:///archive") {
     throw new Error(STOP);
   };
   const batch = { baseOffset: 0, count: 1 };
-  const deletes = true;
-  const changes = true;
   const subject = "shop";
   const role = { kind: "role", name: "staff" };
   const rule = { resource: { kind: "cluster" }, action: "describe" };
@@ -64,7 +60,7 @@ export function listCalls(archive = "file:///archive") {
     "Logs.ensure": { args: ["spare", {}] },
     "Logs.list": { args: [{}] },
     "Logs.describe": { args: [log] },
-    "Logs.alter": { args: ["spare", { retentionMs: 1e9 }, "do"], deletes },
+    "Logs.alter": { args: ["spare", { retentionMs: 1e9 }, "do"] },
     "Topics.create": { args: ["events", { partitionCount: 2 }, "do"] },
     "Topics.ensure": { args: ["events", {}] },
     "Topics.list": { args: [{}] },
@@ -92,14 +88,14 @@ export function listCalls(archive = "file:///archive") {
     "Cursors.put": { args: [cursor] },
     "Cursors.get": { args: [cursor] },
     "Cursors.list": { args: [{ log }] },
-    "Cursors.commit": { args: [{ ...cursor, nextOffset: 1 }], changes },
+    "Cursors.commit": { args: [{ ...cursor, nextOffset: 1 }] },
     "ProglogClient.transact": {
       args: [{ appends, commits: [{ ...cursor, nextOffset: 2 }] }],
     },
-    "Cursors.shift": { args: [{ ...cursor, by: -1 }, "do"], deletes },
-    "Cursors.reset": { args: [{ ...cursor, offset: 0 }, "do"], deletes },
+    "Cursors.shift": { args: [{ ...cursor, by: -1 }, "do"] },
+    "Cursors.reset": { args: [{ ...cursor, offset: 0 }, "do"] },
     "ProglogClient.subscribe": { args: [cursor] },
-    "Cursors.delete": { args: [cursor, "do"], deletes },
+    "Cursors.delete": { args: [cursor, "do"] },
     "Subscription.batches": {},
     "Subscription.ack": { args: [0] },
     "Subscription.flush": {},
@@ -129,16 +125,16 @@ export function listCalls(archive = "file:///archive") {
     "Queues.list": { args: [{ log }] },
     "Queues.jobs": { args: [queue] },
     "Queues.job": { args: [{ ...queue, offset: 0 }] },
-    "Queues.retry": { args: [{ ...queue, offset: 0 }], changes },
-    "Queues.discard": { args: [{ ...queue, offset: 0 }, "reason"], deletes },
-    "Queues.retryJobs": { args: [{ ...queue, offsets: [1] }, "do"], changes },
-    "Queues.discardJobs": { args: [{ ...queue, offsets: [1] }, "do"], deletes },
-    "Queues.requeue": { args: [log], changes },
+    "Queues.retry": { args: [{ ...queue, offset: 0 }] },
+    "Queues.discard": { args: [{ ...queue, offset: 0 }, "reason"] },
+    "Queues.retryJobs": { args: [{ ...queue, offsets: [1] }, "do"] },
+    "Queues.discardJobs": { args: [{ ...queue, offsets: [1] }, "do"] },
+    "Queues.requeue": { args: [log] },
     "Queues.open": { args: [{ topic: "mail" }] },
     "Queues.putSchedule": { args: ["mail", "s", { cron: "0 3 * * *" }] },
     "Queues.schedules": { args: ["mail"] },
-    "Queues.runSchedule": { args: ["mail", "s"], changes },
-    "Queues.deleteSchedule": { args: ["mail", "s"], changes },
+    "Queues.runSchedule": { args: ["mail", "s"] },
+    "Queues.deleteSchedule": { args: ["mail", "s"] },
 
     "ProglogClient.queue": { args: ["mail", {}] },
     "JobQueue.open": {},
@@ -172,16 +168,14 @@ export function listCalls(archive = "file:///archive") {
 
     "Groups.reset": {
       args: ["g", { topics: ["events"], start: "earliest" }, "do"],
-      deletes,
     },
     "Groups.shift": {
       args: ["g", { topics: ["events"], by: 1 }, "do"],
-      deletes,
     },
     "Groups.set": { args: ["g", { "proglog.rate.max": "5" }, "do"] },
     "Groups.list": { args: [{}] },
     "Groups.describe": { args: ["g"] },
-    "Groups.delete": { args: [{ topic: "events" }, "do"], deletes },
+    "Groups.delete": { args: [{ topic: "events" }, "do"] },
     "Access.list": { args: [{ kinds: ["user"] }] },
     "Access.listPage": { args: [{ subject }] },
     "Access.explain": { args: [rule] },
@@ -202,30 +196,28 @@ export function listCalls(archive = "file:///archive") {
     "OpenTransactions.list": {},
     "OpenTransactions.abort": {
       args: [{ id: "none" }],
-      deletes,
       fails: "not_found",
     },
 
     "Topics.set": {
       args: ["events", { configs: { "retention.ms": "-1" } }, "do"],
-      deletes,
     },
     "ProglogClient.get": { args: ["k", { log: "keys" }] },
     "TopicClient.get": { args: ["k", {}] },
-    "ProglogClient.trim": { args: [{ log, before: 1 }], deletes },
-    "TopicClient.trim": { args: [{ before: new Date(1) }], deletes },
-    "Logs.rename": { args: ["spare", "renamed"], changes },
-    "Logs.delete": { args: ["renamed", "do"], deletes },
-    "Logs.deleteTopic": { args: [log, "do"], deletes },
-    "Topics.delete": { args: ["events", "do"], deletes },
+    "ProglogClient.trim": { args: [{ log, before: 1 }] },
+    "TopicClient.trim": { args: [{ before: new Date(1) }] },
+    "Logs.rename": { args: ["spare", "renamed"] },
+    "Logs.delete": { args: ["renamed", "do"] },
+    "Logs.deleteTopic": { args: [log, "do"] },
+    "Topics.delete": { args: ["events", "do"] },
 
     "Storage.enable": { args: [{ url: archive }] },
-    "Storage.configure": { args: [{ backupIntervalMs: 60_000 }], deletes },
+    "Storage.configure": { args: [{ backupIntervalMs: 60_000 }] },
     "Storage.verify": { args: [{}] },
-    "Storage.claim": { args: [{ dryRun: true }], deletes },
-    "Storage.resetBackup": { args: [{ dryRun: true }], deletes },
-    "Storage.acceptLoss": { args: [{ log: "keys", dryRun: true }], deletes },
-    "Storage.erase": { deletes },
+    "Storage.claim": { args: [{ dryRun: true }] },
+    "Storage.resetBackup": { args: [{ dryRun: true }] },
+    "Storage.acceptLoss": { args: [{ log: "keys", dryRun: true }] },
+    "Storage.erase": {},
     "Storage.fork": {},
 
     "ProglogClient.servers": {},
@@ -244,7 +236,6 @@ export function listCalls(archive = "file:///archive") {
     "ProglogClient.transferLeader": { args: [{}], fails: "invalid_argument" },
     "ProglogClient.removeNode": {
       args: [{ node: "none" }],
-      deletes,
       fails: "not_found",
     },
     "ProglogClient.forceElection": { args: ["dry_run"] },
@@ -253,7 +244,7 @@ export function listCalls(archive = "file:///archive") {
       args: ["none", "dry_run"],
       fails: "invalid_argument",
     },
-    "ProglogClient.drain": { args: [{ mode: "dry_run" }], deletes },
+    "ProglogClient.drain": { args: [{ mode: "dry_run" }] },
     "ProglogClient.close": {},
   };
 }
@@ -284,7 +275,7 @@ export async function invoke({ api, client, withJob }, name, args = []) {
     Work: () => client.work({ log, queue: method }),
   }[type]?.() ?? client[type.toLowerCase()];
   if (name === "Work.run" && typeof args[0] === "function") {
-    return await receiver.run(() => receiver.close());
+    return await receiver.run(() => receiver.close(), ...args.slice(1));
   }
   const result = await receiver[method](...args);
   if (name === "JobQueue.work") {

@@ -15,9 +15,6 @@ import { createResumableStore } from "../../../net/client/resumable.ts";
 const CALLS = listCalls();
 const SOURCE = new URL("../../../net/client/", import.meta.url);
 
-/** The options that accept any value, each with the reason. */
-const UNCHECKED_OPTIONS = { trace: "it is internal" };
-
 function createJob(client?: api.ProglogClient) {
   return new OpenJob({ offset: 0n }, {
     sendResult: (job) => job.onConfirmed(),
@@ -85,28 +82,22 @@ async function attempt(call: (context) => unknown) {
   };
 }
 
+/** The functions that programs pass to `map`, or call for every record. */
+const CALLBACKS = ["decodeJson", "decodeRecords", "RecordBuilder.addValue"];
+
 const REFUSED = ["refused"];
-const REPORTED = [...REFUSED, "warned"];
-const HANDLED = [...REPORTED, "accepted"];
+const HANDLED = [...REFUSED, "accepted"];
 
 /** Yields the invalid variants of a value and of its parts, with their allowed outcomes. */
-async function* vary(value, path: string, run, deletes: boolean) {
+async function* vary(value, path: string, run) {
   const isTarget = TARGETS.includes(value) && !path.includes("topics.");
-  const forTarget = deletes || /appends|commits/.test(path)
-    ? REFUSED
-    : REPORTED;
   for (const blank of [undefined, null, "", [], {}]) {
-    const isReported = isTarget &&
-      (blank !== undefined ||
-        (forTarget === REFUSED && !path.endsWith("topic")));
+    // In a filter, undefined selects everything.
+    const isFilter = blank === undefined && /list|^groups\./i.test(path);
     yield [
       `${path} = ${JSON.stringify(blank)}`,
       () => run(blank),
-      !isReported
-        ? HANDLED
-        : blank === undefined && !deletes
-        ? REPORTED
-        : forTarget,
+      isTarget && !isFilter ? REFUSED : HANDLED,
     ];
   }
   for (const other of [-1, 0.5, NaN, 2 ** 53 - 1, Infinity, true, "text"]) {
@@ -116,7 +107,7 @@ async function* vary(value, path: string, run, deletes: boolean) {
     yield [
       `${path} = ${String(shape)}`,
       () => run(shape),
-      deletes ? REFUSED : REPORTED,
+      REFUSED,
     ];
   }
   if (Array.isArray(value)) {
@@ -124,7 +115,6 @@ async function* vary(value, path: string, run, deletes: boolean) {
       value[0],
       `${path}.0`,
       (item) => run(value.with(0, item)),
-      deletes,
     );
   }
   if (value?.constructor !== Object || /labels|configs/.test(path)) return;
@@ -140,34 +130,32 @@ async function* vary(value, path: string, run, deletes: boolean) {
       ...listed?.[1].split(", ") ?? [],
     ])
   ) {
-    if (key in UNCHECKED_OPTIONS) continue;
     const { [key]: field, ...others } = value;
     yield [
       `${path}.${key} misspelt`,
       () => run({ ...others, [key + key.at(-1)]: field ?? 1 }),
-      TARGETS.includes([field].flat()[0]) ? forTarget : REPORTED,
+      REFUSED,
     ];
-    if (key === "log" && !listed?.[1].includes("topic")) {
-      yield [
-        `${path}.topic`,
-        () => run({ ...others, topic: "t" }),
-        forTarget,
-      ];
+    if (key === "log" && field !== undefined) {
+      const topic = field;
+      // Only the producer of one log has an identity.
+      delete others.identity;
+      yield [`${path}.topic`, () => run({ ...others, topic }), ["accepted"]];
+      yield [`${path}.topic too`, () => run({ ...value, topic }), REFUSED];
     }
     yield [`${path}.${key} omitted`, () => run(others), HANDLED];
     yield* vary(
       field,
       `${path}.${key}`,
       (item) => run({ ...value, [key]: item }),
-      deletes,
     );
   }
 }
 
-Deno.test("every public call uses, refuses or warns about each input", async () => {
+Deno.test("every public call uses or refuses each input", async () => {
   const failures: string[] = [];
   for (
-    const [name, { args: sample = [], deletes, changes, unchecked }] of Object
+    const [name, { args = [], unchecked }] of Object
       .entries(CALLS)
   ) {
     if (unchecked) continue;
@@ -180,108 +168,36 @@ Deno.test("every public call uses, refuses or warns about each input", async () 
         );
       }
     };
-    // The samples must be harmless, but only a call that takes effect is refused.
-    const args = sample.map((item) =>
-      item?.dryRun ? { ...item, dryRun: false } : item
-    );
     await check(["the sample", () => run(args), ["accepted"]]);
     for (const [n, argument] of args.entries()) {
       const replace = (value) => run(args.with(n, value));
       for await (
-        const variant of vary(argument, `args.${n}`, replace, deletes)
+        const variant of vary(argument, `${name}(${n})`, replace)
       ) await check(variant);
     }
-    if (!(deletes || changes) || args.at(-1) === "do") continue;
-    for (const mode of ["dry_run", { dryRun: true }]) {
-      await check(["a surplus mode", () => run([...args, mode]), REFUSED]);
-    }
+    if (CALLBACKS.includes(name)) continue;
+    // No call has more than three parameters.
+    const surplus = Object.assign(Array.from({ length: 4 }), args, {
+      3: "dry_run",
+    });
+    await check(["a surplus argument", () => run(surplus), REFUSED]);
   }
   assert.equal(failures.length, 0, failures.join("\n"));
 });
 
-Deno.test("the client recognizes the options of other calls", async () => {
-  const before = new Date(1);
-  for (
-    const [call, expected] of [
-      [
-        (client) => client.topics.create("t", { partitions: 3 }),
-        /^warned.*"partitionCount"/,
-      ],
-      [
-        (client) => client.produce("x", { topic: "t" }),
-        /^warned.*client\.topic\(name\)/,
-      ],
-      [
-        (client) => client.produce("x", { expectNextOffset: null }),
-        /^warned.*which is null/,
-      ],
-      [() => api.createClient({ clusterId: "" }), /^refused.*clusterId/],
-      [(client) => client.topic("").trim({ before }), /^refused.*topic/],
-      [
-        (client) => client.topic("t").trim({ before, partition: 1 }),
-        /^refused.*"partition"/,
-      ],
-      [
-        (client) => client.trim({ log: "t", partition: 1, before }),
-        /^refused.*"partition"/,
-      ],
-      [
-        (client) => client.trim({ log: "t/1", partition: 1, before }),
-        /^warned/,
-      ],
-      [
-        (client) => client.groups.delete({ group: "g", idleMs: 1 }),
-        /^refused.*"group"/,
-      ],
-      [
-        (client) => client.groups.reset("g", { topic: "t", offset: 0 }),
-        /^refused.*"topics"/,
-      ],
-    ]
-  ) {
-    const { outcome, message } = await attempt(({ client }) => call(client));
-    assert.match(`${outcome}: ${message}`, expected);
-  }
-});
-
-Deno.test("the resumable store reports the arguments that it cannot use", async () => {
+Deno.test("the resumable store refuses the arguments that it cannot use", async () => {
   const fetch = () => Promise.resolve(new Response("denied", { status: 403 }));
   const store = createResumableStore({ url: "http://127.0.0.1:1", fetch });
-  const send = (request) => assert.rejects(request, { code: "rejected" });
   for (
     const [call, expected] of [
       [() => createResumableStore({ url: "http://" }), /^refused.*url/],
-      [() => send(store.acquire("a", 5_000)), /^warned.*ttlMs/],
-      [() => send(store.acquire("a", { ttl_ms: 5_000 })), /^warned.*ttlMs/],
-      [() => send(store.finalize("a", "failed")), /^warned.*"failed"/],
+      [() => store.acquire("a", 5_000), /^refused.*ttlMs/],
+      [() => store.acquire("a", { ttl_ms: 5_000 }), /^refused.*ttlMs/],
+      [() => store.finalize("a", "failed"), /^refused.*"failed"/],
       [() => store.read("a", "").next(), /^refused.*signal/],
     ]
   ) {
     const { outcome, message } = await attempt(call);
     assert.match(`${outcome}: ${message}`, expected);
-  }
-});
-
-Deno.test("a call that deletes nothing accepts an empty name with a warning", async () => {
-  const cursor = { log: "", cursor: "c" };
-  const queue = { log: "", queue: "q" };
-  for (
-    const call of [
-      (client) => client.cursors.commit({ ...cursor, nextOffset: 1 }),
-      (client) =>
-        client.cursors.commit({ ...cursor, log: undefined, nextOffset: 1 }),
-      (client) => client.queues.retry({ ...queue, offset: 0 }),
-      (client) => client.queues.retryJobs({ ...queue, offsets: [0] }),
-      (client) => client.queues.requeue(""),
-      (client) => client.logs.rename("", "new"),
-      (client) => client.trim({ log: "", before: 1, mode: "dry_run" }),
-      (client) => client.cursors.delete(cursor, "dry_run"),
-      (client) => client.logs.delete("", "dry_run"),
-      (client) => client.groups.delete({ prefix: "", idleMs: 1 }, "dry_run"),
-      (client) => client.storage.acceptLoss({ log: "", dryRun: true }),
-    ]
-  ) {
-    const { outcome, message } = await attempt(({ client }) => call(client));
-    assert.equal(outcome, "warned", `${call}: ${message}`);
   }
 });

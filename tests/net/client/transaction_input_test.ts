@@ -1,7 +1,6 @@
 /** Tests that no input drops or misdirects a part of a transaction. */
 import assert from "node:assert/strict";
 import { parseTransaction } from "../../../cli/commands/transactions/transaction_json.ts";
-import { captureWarnings } from "../../support/warnings.ts";
 import { read, withClient } from "../service/atomic_writes/fixture.ts";
 
 const DEBIT = { log: "anna", records: ["-10"] };
@@ -24,12 +23,19 @@ const INVALID_JSON_APPENDS = [
   { topic: "", records: ["+10"] },
   { lgo: null, records: ["+10"] },
   { log: "ben", record: null },
+  { log: "ben" },
+  { ...CREDIT, note: null },
+  { ...CREDIT, topic: "ben" },
+  { ...CREDIT, records: [{ value: "+10", partition: 0 }] },
 ];
 const INVALID_APPENDS = [
   ...INVALID_JSON_APPENDS,
   undefined,
   Promise.resolve(CREDIT),
   { ...CREDIT, records: undefined },
+  { ...CREDIT, log: undefined },
+  { topic: undefined, records: ["+10"] },
+  { ...CREDIT, expectNextOffset: undefined },
 ];
 
 /** Runs a test with one input record, and checks the logs afterwards. */
@@ -70,20 +76,6 @@ Deno.test("transact() and its command refuse a transaction with an incomplete pa
     }
   }));
 
-Deno.test("transact() warns about an undefined condition and an append without effect", () =>
-  withAccounts(async (client) => {
-    const debit = { ...DEBIT, topic: null, expectNextOffset: undefined };
-    assert.deepEqual(
-      await captureWarnings(() =>
-        client.transact({ appends: [debit, { log: "ben" }] })
-      ),
-      [
-        'transact() ignores "expectNextOffset", which is undefined',
-        "an append without records or a condition only checks that its topic exists",
-      ],
-    );
-  }, ["-10"]));
-
 Deno.test("transform() refuses a result with an incomplete append", () =>
   withAccounts(async (client) => {
     for (const append of INVALID_APPENDS) {
@@ -99,7 +91,11 @@ Deno.test("Job.done() refuses output that it cannot store completely", () =>
     for await (const job of client.work({ log: "in", queue: "q" })) {
       for (
         const output of [
-          ...INVALID_APPENDS.map((append) => [DEBIT, append]),
+          ...INVALID_APPENDS.map((append) => ({ appends: [DEBIT, append] })),
+          DEBIT,
+          [DEBIT],
+          { appends: [DEBIT], elapsedMs: 5 },
+          "a result",
           { appends: null },
           { appends: DEBIT },
           { output: [DEBIT] },
@@ -116,16 +112,6 @@ Deno.test("Job.done() refuses output that it cannot store completely", () =>
     }
   }));
 
-Deno.test("Job.done() stores an append or an array of appends", () =>
-  withAccounts(async (client) => {
-    for (const [n, output] of [DEBIT, [DEBIT]].entries()) {
-      for await (const job of client.work({ log: "in", queue: `q${n}` })) {
-        await job.done(output);
-        break;
-      }
-    }
-  }, ["-10", "-10"]));
-
 Deno.test("transform() and Job.done() take their input from the default log", () =>
   withClient(async (client) => {
     await client.produce("order");
@@ -134,34 +120,9 @@ Deno.test("transform() and Job.done() take their input from the default log", ()
       { cursor: "c", signal: stop.signal, onCommit: () => stop.abort() },
       () => [DEBIT],
     );
-    for await (const job of client.work({ log: "", queue: "q" })) {
+    for await (const job of client.work({ queue: "q" })) {
       await job.done({ appends: [DEBIT] });
       break;
     }
     assert.deepEqual(await read(client, "anna"), ["-10", "-10"]);
   }));
-
-Deno.test("transact() warns about an undefined log and an unrelated field without a value", () =>
-  withClient(async (client) => {
-    const appends = [{ log: undefined, records: ["x"], note: null }];
-    assert.deepEqual(
-      await captureWarnings(() => client.transact({ appends })),
-      [
-        'transact() ignores the unknown option "note"',
-        'transact() uses the topic "default", because "log" is undefined',
-      ],
-    );
-    assert.deepEqual(await read(client, "default"), ["x"]);
-  }));
-
-Deno.test("Job.done() warns about fields that are not part of a transaction", () =>
-  withAccounts(async (client) => {
-    const outputs = [{ appends: [DEBIT], elapsedMs: 5 }, { records: 3 }];
-    for (const [n, output] of outputs.entries()) {
-      for await (const job of client.work({ log: "in", queue: `q${n}` })) {
-        const warnings = await captureWarnings(() => job.done(output));
-        assert.match(warnings.join(), /ignores the unknown option/);
-        break;
-      }
-    }
-  }, ["-10"]));

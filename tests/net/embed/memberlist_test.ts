@@ -4,7 +4,6 @@
 import assert from "node:assert/strict";
 import { createMemberlist } from "../../../net/embed/memberlist.ts";
 import { until } from "../../support/serf_agent.ts";
-import { captureWarnings } from "../../support/warnings.ts";
 
 const KEY = btoa("0123456789abcdef");
 
@@ -66,19 +65,8 @@ Deno.test("userEvent() accepts a string payload and rejects a number", async () 
   }
 });
 
-Deno.test("createMemberlist() ignores an unknown option but not a misspelt secretKey", async () => {
-  const options = {
-    name: "a",
-    bindAddr: "127.0.0.1:0",
-    seeds: [],
-    tags: null as never,
-  };
-  const warnings = await captureWarnings(async () => {
-    await (await createMemberlist(options)).stop();
-  });
-  assert.deepEqual(warnings, [
-    'createMemberlist() ignores the unknown option "seeds"',
-  ]);
+Deno.test("createMemberlist() refuses an unknown option", async () => {
+  const options = { name: "a", bindAddr: "127.0.0.1:0" };
   const misspelt = { ...options, secretkey: btoa("k".repeat(16)) };
   await assert.rejects(createMemberlist(misspelt), /did you mean "secretKey"/);
 });

@@ -17,7 +17,6 @@ import {
 import {
   discoverCluster,
   findMisspeltSetting,
-  resemblesSetting,
 } from "../../../net/settings/discover.ts";
 import { writeAgentRecord } from "../../../net/settings/local_agent.ts";
 
@@ -173,6 +172,6 @@ Deno.test("findMisspeltSetting() recognizes misspellings, and no option of a com
   );
   const options = [...collectOptionNames(await buildProgram())];
   assert.ok(options.includes("data-dir"));
-  assert.deepEqual(options.filter(resemblesSetting), []);
-  assert.ok(["insecur", "tls_ca_file", "tls-ca"].every(resemblesSetting));
+  assert.deepEqual(options.filter(findMisspeltSetting), []);
+  assert.ok(["insecur", "tls_ca_file", "tls-ca"].every(findMisspeltSetting));
 });

@@ -77,7 +77,7 @@ Deno.test("JsonRecordParser reports the reason and line number of invalid input"
       ],
       [
         '{"value":"x","timestamp_ms":-1}',
-        /"timestamp_ms" .* expected a whole number/,
+        /timestamp_ms: expected a whole number/,
       ],
       ['{"offset":0,"value":null}', /invalid value: .* got null/],
     ] as const

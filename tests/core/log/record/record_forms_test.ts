@@ -5,15 +5,10 @@ import {
   recordToJson,
 } from "../../../../cli/commands/records/record_json.ts";
 import { parseTransaction } from "../../../../cli/commands/transactions/transaction_json.ts";
-import {
-  decodeRecords,
-  encodeBatch,
-  REFUSE_MISTAKES,
-} from "../../../../net/client/records.ts";
-import { captureWarnings } from "../../../support/warnings.ts";
+import { decodeRecords, encodeBatch } from "../../../../net/client/records.ts";
 
 const utf8 = (text: string) => new TextEncoder().encode(text);
-const options = { warn: assert.fail };
+const options = { warn: () => undefined };
 const readLine = (line: Uint8Array) =>
   new JsonRecordParser(options).read(line, 1);
 const COMMAND_READERS = [
@@ -23,9 +18,9 @@ const COMMAND_READERS = [
       .appends[0].records,
 ];
 
-/** Encodes a record as a transaction does, and returns it as `consume --json` does. */
+/** Encodes a record as the client does, and returns it as `consume --json` does. */
 function store(record) {
-  const { records } = encodeBatch(record, undefined, REFUSE_MISTAKES);
+  const { records } = encodeBatch(record);
   return JSON.parse(recordToJson(decodeRecords(records)[0]));
 }
 
@@ -43,6 +38,9 @@ const NULL_HEADER = { name: "h", value: null, is_null: true };
 /** Each input, and the stored record if it is written differently. */
 const FORMS = [
   ["x", { value: "x" }],
+  [{ topic: "t", partition: 1, offset: 3, append_time_ms: 4, value: "x" }, {
+    value: "x",
+  }],
   [{ json: { a: [1.5] } }, { value: '{"a":[1.5]}' }],
   [{ key_base64: "/w==", value_base64: "/g==", timestamp_ms: 7 }],
   [{ valueBase64: "eA==", timestampMs: "7" }, { value: "x", timestamp_ms: 7 }],
@@ -83,6 +81,8 @@ const FORMS = [
 
 const MISTAKES = [
   { value: "x", kye: "k" },
+  { value: "x", sensor: "s1" },
+  { value: "x", topic: "t" },
   { value: "x", header: { h: "1" } },
   { value: "x", json: 1 },
   { value: "x", tombstone: "true" },
@@ -90,17 +90,15 @@ const MISTAKES = [
   { value: "x", timestamp_ms: "today" },
 ];
 
-Deno.test("toNewRecord() gives the client and the commands the same records", async () => {
-  await captureWarnings(() => {
-    for (const [input, expected = input] of FORMS) {
-      for (const read of [JSON.parse, ...COMMAND_READERS]) {
-        assert.deepEqual(store(read(JSON.stringify(input))), expected);
-      }
+Deno.test("toNewRecord() gives the client and the commands the same records", () => {
+  for (const [input, expected = input] of FORMS) {
+    for (const read of [JSON.parse, ...COMMAND_READERS]) {
+      assert.deepEqual(store(read(JSON.stringify(input))), expected);
     }
-  });
+  }
 });
 
-Deno.test("toNewRecord() refuses a record that would lose a field in a transaction or a command", () => {
+Deno.test("toNewRecord() refuses a record that would lose a field", () => {
   for (
     const input of [
       ...MISTAKES,
@@ -121,12 +119,13 @@ Deno.test("toNewRecord() refuses a record that would lose a field in a transacti
   }
 });
 
-Deno.test("encodeBatch() warns about an ignored field in any record of a batch", async () => {
-  for (const record of [...MISTAKES, { value: "x", topic: "t" }]) {
-    const [warning] = await captureWarnings(() =>
-      encodeBatch(["first", record])
+Deno.test("encodeBatch() names the invalid field and its record", () => {
+  for (const record of MISTAKES) {
+    assert.throws(
+      () => encodeBatch(["first", record]),
+      ({ details }) =>
+        details.argument === `records[1].${Object.keys(record)[1]}`,
     );
-    assert.match(warning, new RegExp(`"${Object.keys(record)[1]}"`));
   }
 });
 

@@ -15,6 +15,7 @@ export const RELEASES = [
   { version: "0.6.0", commit: "14a687b3b782faf2a71df7ed8eafdb58fbd4a4ae" },
   { version: "0.7.0", commit: "2dbed8e4a1593b45a633a1ebb13d4108190030f8" },
   { version: "0.8.0", commit: "754a8c8da607c60199297f9c6782ae73e044b6ad" },
+  { version: "0.9.0", commit: "8e25426d0cae611639cc73cd44d15f1f75046748" },
 ] as const;
 
 /** A released version and the commit that it was built from. */

@@ -5,6 +5,8 @@
  * packs. Each archive is named after the version or commit that wrote it, and
  * make.ts writes one for the next release.
  *
+ *   0.9.0    version 0.9.0: all of sample_data.ts in a killed node, a killed cluster,
+ *            their backups and restores
  *   754a8c8  version 0.8.0: what level 14 added, in a node, a cluster, their backups
  *            and restores: ledgers with keys, job IDs, results and schedules, share
  *            groups, settings of groups, imported partitions and `grants-only`

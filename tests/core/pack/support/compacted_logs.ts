@@ -260,7 +260,13 @@ export class CompactedLogs {
     const { manifest, logs, erasure, damaged, limits, clock, nowMs } = this;
     const state = { manifest, logs, erasure, damaged, limits, clock, nowMs };
     const topics = { findByLog: () => undefined };
-    return { ...state, topics, pause: NO_PAUSE } as unknown as CompactionInput;
+    const cursors = { values: () => [] };
+    return {
+      ...state,
+      cursors,
+      topics,
+      pause: NO_PAUSE,
+    } as unknown as CompactionInput;
   }
 
   /** Runs a compaction job, and resolves to whether one was due. */

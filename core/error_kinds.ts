@@ -119,6 +119,7 @@ export type ErrorKind =
   | "open_job"
   | "own_certificate"
   | "partition_count"
+  | "plan_changed"
   | "position"
   | "producer_full"
   | "queue_imported"

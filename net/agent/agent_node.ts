@@ -66,6 +66,7 @@ import {
 import { discountUnfitVoters } from "./cluster/unfit_voters.ts";
 import type { Authenticator } from "../service/access/authenticator.ts";
 import { expireGroups } from "../service/kafka/consumer_groups/deletions.ts";
+import type { Confirmation } from "../../core/cluster/retention/plan_scope.ts";
 
 /**
  * The delay before a node shuts down after leaving, so that the operator
@@ -331,15 +332,17 @@ export class AgentNode implements Node, LeaderFinder {
     });
   }
 
-  async removeNode(request: RemovalRequest): Promise<RemovalPlan> {
-    const plan = await removeNode(this.#replica, request, {
+  removeNode(request: RemovalRequest): Promise<RemovalPlan> {
+    return removeNode(this.#replica, request, {
       host: this.#options.host,
       getLiveness: () => this.#liveness,
+      amend: (plan) => this.#discountUnfitVoters(plan, plan.member.id),
     });
-    return this.#discountUnfitVoters(plan, plan.member.id);
   }
 
-  forceElection(request: { readonly dryRun: boolean }): Promise<Plan> {
+  forceElection(
+    request: Confirmation & { readonly dryRun: boolean },
+  ): Promise<Plan> {
     return forceElection(this.#replica, request, {
       host: this.#options.host,
       isConnected: (id) => this.#isConnected(id),

@@ -220,7 +220,11 @@ function toAuditLine(change: AuditedChange, outcome: string): AuditLine {
 function requestFields({ method, request }: AuditedChange): LogFields {
   if (request === undefined) return { request: "not readable" };
   if (typeof method === "string") return abbreviate(request as LogFields);
-  const bytes = getCodec(method).encodeRequest(request);
+  // The scope of a preview can be large, and would displace the fields of the change.
+  const bytes = getCodec(method).encodeRequest({
+    ...request,
+    confirmed: undefined,
+  });
   const message = fromBinary(method.input, bytes);
   const { key: _, ...fields } = toJson(method.input, message) as LogFields;
   if (method === Queues.method.retryJobs && "value" in fields) {

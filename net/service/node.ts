@@ -14,6 +14,7 @@ import type {
 } from "../../core/swim/wire/serf_keys.ts";
 import type { RaftGroup } from "./raft_group.ts";
 import type { Guard } from "./access/guard.ts";
+import type { Confirmation } from "../../core/cluster/retention/plan_scope.ts";
 
 export { ANY_LOG } from "./access/guard.ts";
 
@@ -60,7 +61,9 @@ export interface Node {
    * Forces the blocked election, and returns the plan once a leader is known. Rejects
    * with `invalid_argument` if none is blocked, or with `unavailable`.
    */
-  forceElection(request: { readonly dryRun: boolean }): Promise<Plan>;
+  forceElection(
+    request: Confirmation & { readonly dryRun: boolean },
+  ): Promise<Plan>;
   /** Dismisses the report of a possible loss. Rejects with `not_leader` on a follower. */
   dismissLoss(request: { readonly dryRun: boolean }): Promise<Plan>;
   /** Returns the effect on the cluster of stopping this node temporarily. */
@@ -97,7 +100,7 @@ export interface GroupStatus extends ReplicaStatus {
 }
 
 /** A request to remove a member. */
-export interface RemovalRequest {
+export interface RemovalRequest extends Confirmation {
   /** The name or ID of the node. */
   readonly node: string;
   /** "do" applies the removal, and "dry_run" only returns its plan. */

@@ -6,6 +6,7 @@ import { canBeForced, type Plan } from "../../core/cluster/retention/plan.ts";
 import type { VoterSet } from "../../core/cluster/voter_set.ts";
 import type * as api from "../rpc/gen/proglog/v1/plan_pb.ts";
 import type { Fields } from "../rpc/types.ts";
+import { getScope } from "../../core/cluster/retention/plan_scope.ts";
 
 /** The effects that a change had or, in a dry run, would have. */
 export type PlanReport = Fields<api.Plan>;
@@ -27,6 +28,7 @@ export function planReport(
     ...plan,
     done: !dryRun,
     remarks,
+    ...(dryRun && plan.targets && { scope: getScope(plan) }),
     refusal: rejection?.explanation ?? "",
     wayOut: rejection?.remedy ?? "",
     canBeForced: canBeForced(plan),

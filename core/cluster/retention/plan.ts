@@ -40,8 +40,36 @@ export interface Plan {
   readonly cursors: readonly AffectedCursor[];
   /** Total number of affected cursors. */
   readonly cursorCount: number;
+  /** The totals of the cursors that `cursors` omits, if there are any. */
+  readonly unlisted?: Pick<AffectedCursor, "skipped" | "repeated">;
+  /** What the change acts on. A plan that has them can be confirmed (plan_scope.ts). */
+  readonly targets?: PlanTargets;
+  /** Whether the change also covers the records that arrive until it is made. */
+  readonly isOpenEnded?: boolean;
   /** Informational notes for the operator, such as "log3 is alive". */
   readonly remarks: readonly string[];
+}
+
+/** The logs, nodes and groups that a change acts on. */
+export interface PlanTargets {
+  readonly logs?: readonly PlannedLog[];
+  /** The IDs of the nodes. */
+  readonly nodes?: readonly string[];
+  /** The names of the groups. */
+  readonly groups?: readonly string[];
+}
+
+/** A log that a change acts on. */
+export interface PlannedLog {
+  readonly id: number;
+  /** The offset up to which a trim, a reset or a change of jobs reaches; otherwise 0. */
+  readonly offset: number;
+}
+
+/** Marks the plan of a deletion or of new limits, which has no end offset in its logs. */
+export function asOpenEnded(plan: Plan, logIds: readonly number[]): Plan {
+  const logs = logIds.map((id) => ({ id, offset: 0 }));
+  return { ...plan, targets: { logs }, isOpenEnded: true };
 }
 
 /**

@@ -202,8 +202,15 @@ export function sumPlans(
   plans: readonly Plan[],
 ): Pick<
   Plan,
-  "records" | "bytes" | "jobs" | "letters" | "cursors" | "cursorCount"
+  | "records"
+  | "bytes"
+  | "jobs"
+  | "letters"
+  | "cursors"
+  | "cursorCount"
+  | "unlisted"
 > {
+  const cursors = plans.flatMap(({ cursors }) => cursors);
   const sum = (
     field: "records" | "bytes" | "jobs" | "letters" | "cursorCount",
   ) => plans.reduce((total, plan) => total + (plan[field] ?? 0), 0);
@@ -213,10 +220,11 @@ export function sumPlans(
     bytes: sum("bytes"),
     ...(jobs > 0 && { jobs }),
     ...(letters > 0 && { letters }),
-    cursors: plans.flatMap(({ cursors }) => cursors).slice(
-      0,
-      LISTED_CURSORS_MAX,
-    ),
+    cursors: cursors.slice(0, LISTED_CURSORS_MAX),
+    ...sumUnlisted([
+      ...cursors.slice(LISTED_CURSORS_MAX),
+      ...plans.flatMap(({ unlisted }) => unlisted ?? []),
+    ]),
     cursorCount: sum("cursorCount"),
   };
 }
@@ -353,7 +361,18 @@ function summarizeAffectedCursors(moves: readonly AffectedCursor[]) {
       .slice(0, LISTED_CURSORS_MAX),
   );
   const cursors = byName.filter((cursor) => worst.has(cursor));
-  return { cursors, cursorCount: moves.length };
+  const omitted = byName.filter((cursor) => !worst.has(cursor));
+  return { cursors, cursorCount: moves.length, ...sumUnlisted(omitted) };
+}
+
+/** Returns the totals of the cursors that a plan does not list. */
+function sumUnlisted(
+  moves: readonly NonNullable<Plan["unlisted"]>[],
+): Pick<Plan, "unlisted"> {
+  if (moves.length === 0) return {};
+  const skipped = moves.reduce((sum, move) => sum + move.skipped, 0);
+  const repeated = moves.reduce((sum, move) => sum + move.repeated, 0);
+  return { unlisted: { skipped, repeated } };
 }
 
 /**

@@ -32,6 +32,7 @@ import type { RemovalRequest } from "../../service/node.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
 import type { Host } from "../host.ts";
 import { findDrainedNodes, findExpiredCertificates } from "../unfit_leader.ts";
+import { checkConfirmed } from "../../../core/cluster/retention/plan_scope.ts";
 
 const TRANSFER_TIMEOUT_MS = 5_000;
 const TRANSFER_POLL_MS = 20;
@@ -266,9 +267,11 @@ export async function stepDown(
 export async function removeNode(
   replica: Replica,
   request: RemovalRequest,
-  { host, getLiveness }: {
+  { host, getLiveness, amend }: {
     readonly host: Timers;
     readonly getLiveness: () => GossipLiveness;
+    /** Returns the plan as the operator sees it. */
+    readonly amend: (plan: RemovalPlan) => RemovalPlan;
   },
 ): Promise<RemovalPlan> {
   await waitUntil(host, () => {
@@ -278,12 +281,14 @@ export async function removeNode(
   const status = requireLeaderStatus(replica);
   const member = findMember(status.configuration, request.node);
   const { living } = request;
-  const plan = planRemoval({ ...status, peers: status.followers }, member, {
+  const removal = planRemoval({ ...status, peers: status.followers }, member, {
     gossip: getLiveness(),
     living,
   });
+  const plan = { ...amend(removal), targets: { nodes: [member.id] } };
+  checkConfirmed(plan, request);
   if (request.mode === "dry_run") return plan;
-  throwIfRejected(plan);
+  throwIfRejected(removal);
   const outcome = await replica.changeMembership({
     kind: "remove",
     id: member.id,

@@ -32,6 +32,10 @@ import {
 } from "../../../core/text/elections.ts";
 import type { Host } from "../host.ts";
 import { waitUntil } from "./cluster_operations.ts";
+import {
+  checkConfirmed,
+  type Confirmation,
+} from "../../../core/cluster/retention/plan_scope.ts";
 
 /** The parts of the agent that a forced election needs. */
 export interface ElectionContext {
@@ -58,15 +62,17 @@ export function explainBlockedElection(
  */
 export async function forceElection(
   replica: Replica,
-  { dryRun }: { readonly dryRun: boolean },
+  request: Confirmation & { readonly dryRun: boolean },
   context: ElectionContext,
 ): Promise<Plan> {
   const { host } = context;
   const makePlan = (): Plan => planForcedElection(replica, context);
   // Nodes that have just started need a campaign to learn each other's state.
   await waitUntil(host, () => makePlan().rejection?.reason !== "not_blocked");
-  const plan = makePlan();
-  if (dryRun) return plan;
+  const nodes = replica.status().blockedElection?.absent ?? [];
+  const plan = { ...makePlan(), targets: { nodes } };
+  checkConfirmed(plan, request);
+  if (request.dryRun) return plan;
   throwIfRejected(plan);
   if (await replica.forceElection() === undefined) {
     throwIfRejected({ ...plan, rejection: NOT_BLOCKED });

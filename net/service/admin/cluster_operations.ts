@@ -206,6 +206,7 @@ function removalSpec(
         node: request.node,
         mode: request.dryRun ? "dry_run" : "do",
         living: request.force ? "removed" : "refused",
+        confirmed: request.confirmed,
       });
       const { id: nodeId, name: nodeName } = plan.member;
       return { nodeId, nodeName, plan: planReport(plan, request) };
@@ -233,7 +234,7 @@ function dismissalSpec(
 async function leave(
   node: Node,
   call: Call,
-  { nodeId, dryRun }: Plain<api.LeaveRequest>,
+  { nodeId, dryRun, confirmed }: Plain<api.LeaveRequest>,
 ): Promise<Fields<api.LeaveResponse>> {
   if (nodeId !== node.nodeId) {
     throw new ProglogError(
@@ -241,11 +242,19 @@ async function leave(
       `Cannot leave for node ${nodeId}: this is node ${node.nodeId}`,
     );
   }
-  const request = { node: nodeId, dryRun, force: true };
-  const remove = () => runOnLeader(node, removalSpec(node), { call, request });
-  if (dryRun) return { plan: (await remove()).plan };
+  const remove = (
+    fields: Pick<Plain<api.LeaveRequest>, "dryRun" | "confirmed">,
+  ) => {
+    const request = { ...fields, node: nodeId, force: true };
+    return runOnLeader(node, removalSpec(node), { call, request });
+  };
+  // The confirmation is checked first, so that a refusal leaves the leadership as it is.
+  if (dryRun || confirmed !== undefined) {
+    const { plan } = await remove({ dryRun: true, confirmed });
+    if (dryRun) return { plan };
+  }
   await node.stepDown();
-  const response = await remove().catch((error) => {
+  const response = await remove({ dryRun: false }).catch((error) => {
     // An earlier attempt removed the node, but its response was lost.
     if (isProglogError(error, "not_found")) return undefined;
     throw error;

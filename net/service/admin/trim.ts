@@ -34,6 +34,10 @@ import type { ServedLog } from "../replica.ts";
 import { countTrimmedJobs, trimStores } from "../trim_jobs.ts";
 import type { Call } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
+import {
+  checkConfirmed,
+  pinOffsets,
+} from "../../../core/cluster/retention/plan_scope.ts";
 
 /**
  * Commits a trim on the leader, and reports the space that it frees on the
@@ -80,8 +84,9 @@ async function trimOnLeader(
   if (expectLogId && expectLogId !== getLogId(log)) {
     throw wrongLogIdError(name, expectLogId);
   }
-  const startOffset = resolveTrimOffset(raftGroup, log, request);
-  if (isCold(startOffset)) return startOffset;
+  const resolved = resolveTrimOffset(raftGroup, log, request);
+  if (isCold(resolved)) return resolved;
+  const startOffset = pinOffsets(request)(getLogId(log), resolved);
   const deletions = [{ logId: getLogId(log), startOffset }];
   const storedJobs = await countTrimmedJobs(raftGroup, call, [{
     ...request,
@@ -98,19 +103,20 @@ async function trimOnLeader(
   const change = `delete the records of ${
     describeLog(raftGroup.replica, name, escapeInvisible)
   } before ${startOffset}`;
-  const effect = planTrim(withCursors(raftGroup, state), {
-    change,
-    startOffset,
+  const effect = {
+    ...planTrim(withCursors(raftGroup, state), {
+      change,
+      startOffset,
+      storedJobs,
+    }),
     storedJobs,
-  });
+    targets: { logs: [{ id: state.id, offset: startOffset }] },
+  };
+  checkConfirmed(effect, request);
   const plan = planReport(
     addResultsRemark(
       raftGroup,
-      addTransactionRemarks(
-        raftGroup,
-        { ...effect, storedJobs },
-        deletions,
-      ),
+      addTransactionRemarks(raftGroup, effect, deletions),
       state.id,
     ),
     request,

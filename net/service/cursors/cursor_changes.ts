@@ -6,7 +6,10 @@ import {
 } from "../../../core/cluster/cursors/cursor_commands.ts";
 import type { CursorState } from "../../../core/cluster/cursors/cursors.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
-import type { Plan } from "../../../core/cluster/retention/plan.ts";
+import {
+  asOpenEnded,
+  type Plan,
+} from "../../../core/cluster/retention/plan.ts";
 import {
   describeDroppedJobs,
   planCursorDeletion,
@@ -48,8 +51,10 @@ import { computeListedLag } from "./cursor_lag.ts";
 import {
   describeClamps,
   type Destination,
+  pinDestination,
   resolveShift,
   toDestination,
+  toTargets,
 } from "./destination.ts";
 import {
   type DroppedJobs,
@@ -77,6 +82,11 @@ import {
   describeReader,
   type TopicCatalog,
 } from "../../../core/cluster/logs/log_descriptions.ts";
+import {
+  checkConfirmed,
+  type Confirmation,
+  pinOffsets,
+} from "../../../core/cluster/retention/plan_scope.ts";
 
 /** The position, lease and lag of a cursor. */
 export type CursorInfo = Plain<Cursor>;
@@ -198,19 +208,19 @@ export async function resetCursor(
   const openedLog = openLog(raftGroup, request.log, call);
   const cursor = requireCursor(raftGroup, openedLog, request.name);
   admitMove(raftGroup, call, cursor);
-  const offset = resolvePosition(openedLog, position);
-  if (isCold(offset)) return offset;
-  const plan = planMove(
-    raftGroup.replica,
+  const resolved = resolvePosition(openedLog, position);
+  if (isCold(resolved)) return resolved;
+  const { plan, toOffset: offset } = planMove(raftGroup.replica, request, {
     cursor,
-    toDestination(openedLog, position, offset),
-  );
+    destination: toDestination(openedLog, position, resolved),
+  });
   const ref = cursorRef(openedLog, request.name);
   const reset = () =>
     changeCursor(raftGroup, { kind: "reset", ...ref, offset });
   const { replica } = raftGroup;
   const queue = replica.queues.get(cursor);
   if (queue === undefined) {
+    checkConfirmed(plan, request);
     if (!request.dryRun) await reset();
     return { plan: planReport(plan, request) };
   }
@@ -219,6 +229,7 @@ export async function resetCursor(
   const dropped = await planDroppedJobs(raftGroup, call, move);
   const queuePlan = toQueuePlan(plan, move, dropped);
   const revived = await describeRevivedJobs(raftGroup, call, move);
+  checkConfirmed(queuePlan, request);
   const scope = { replica, call };
   const resetQueue = async (): Promise<void> => {
     await keepHistory(raftGroup, call, move);
@@ -280,15 +291,18 @@ export async function shiftCursor(
   admitMove(raftGroup, call, cursor);
   checkNotQueue(raftGroup, cursor);
   const from = cursor.offset;
-  const destination = resolveShift(openedLog, { from, by: request.by });
-  const plan = planMove(raftGroup.replica, cursor, destination);
+  const { plan, toOffset } = planMove(raftGroup.replica, request, {
+    cursor,
+    destination: resolveShift(openedLog, { from, by: request.by }),
+  });
+  checkConfirmed(plan, request);
   const scope = { replica: raftGroup.replica, call };
   if (request.dryRun) previewFeature(scope, FEATURES.relativeResets);
   else {
     await withFeature(
       scope,
       FEATURES.relativeResets,
-      () => commitShift(raftGroup, cursor, { from, to: destination.toOffset }),
+      () => commitShift(raftGroup, cursor, { from, to: toOffset }),
     );
   }
   return { plan: planReport(plan, request) };
@@ -324,14 +338,30 @@ function admitMove(
   checkNoPendingOffset(raftGroup, cursor);
 }
 
+/** Returns the plan of a move and its offset, within what the request has confirmed. */
 function planMove(
-  catalog: TopicCatalog,
-  cursor: CursorState,
-  destination: Destination,
-): Plan {
-  const { opened, toOffset } = destination;
-  const plan = planCursorMove(catalog, cursor, { log: opened.state, toOffset });
-  return { ...plan, remarks: describeClamps(catalog, [destination]) };
+  replica: GroupReplica,
+  request: Confirmation,
+  { cursor, destination }: {
+    readonly cursor: CursorState;
+    readonly destination: Destination;
+  },
+): { readonly plan: Plan; readonly toOffset: number } {
+  const pin = pinOffsets(request);
+  const pinned = pinDestination(destination, pin);
+  // A consumer that has passed the confirmed end of a forward move stays where it is. A
+  // queue cannot, because its position may have passed jobs that are still open.
+  const mayStay = request.confirmed?.repeatedRecords === 0 &&
+    replica.queues.get(cursor) === undefined;
+  const toOffset = mayStay
+    ? Math.max(pinned.toOffset, Math.min(cursor.offset, destination.toOffset))
+    : pinned.toOffset;
+  const plan = {
+    ...planCursorMove(replica, cursor, { log: pinned.opened.state, toOffset }),
+    remarks: describeClamps(replica, [pinned]),
+    targets: toTargets([pinned], pin),
+  };
+  return { plan, toOffset };
 }
 
 /** Deletes a cursor, and returns its last state. */
@@ -346,10 +376,12 @@ export async function deleteCursor(
   checkNoGroupMembers(raftGroup, cursor);
   const info = describeCursor(raftGroup, openedLog, request.name);
   if (isCold(info)) return info;
-  const plan = planCursorDeletion(raftGroup.replica, cursor, {
+  const effect = planCursorDeletion(raftGroup.replica, cursor, {
     log: openedLog.state,
     queue: raftGroup.replica.queues.get(cursor),
   });
+  const plan = asOpenEnded(effect, [cursor.logId]);
+  checkConfirmed(plan, request);
   const ref = cursorRef(openedLog, request.name);
   if (!request.dryRun) {
     await changeCursor(raftGroup, { kind: "delete", ...ref });

@@ -6,6 +6,8 @@ import {
   type TopicCatalog,
 } from "../../../core/cluster/logs/log_descriptions.ts";
 import { escapeInvisible } from "../../../core/names.ts";
+import type { OffsetPin } from "../../../core/cluster/retention/plan_scope.ts";
+import type { PlanTargets } from "../../../core/cluster/retention/plan.ts";
 
 /** The number of clamped offsets that a plan lists. Further ones are counted. */
 const LISTED_CLAMPS_MAX = 5;
@@ -39,6 +41,32 @@ export function resolveShift(
   const requestedOffset = from + by;
   const toOffset = Math.max(lowestOffset, Math.min(requestedOffset, offsetMax));
   return { opened, requestedOffset, toOffset };
+}
+
+/**
+ * Holds a destination at the offset that a request has confirmed, or at the start of the
+ * log if that offset has been deleted since.
+ */
+export function pinDestination<T extends Destination>(
+  destination: T,
+  pin: OffsetPin,
+): T {
+  const { opened: { log, state }, toOffset } = destination;
+  const requestedOffset = pin(state.id, toOffset);
+  if (requestedOffset === toOffset) return destination;
+  const pinned = Math.max(requestedOffset, log.lowestOffset);
+  return { ...destination, requestedOffset, toOffset: pinned };
+}
+
+/** Returns the targets of a plan that moves readers. */
+export function toTargets(
+  destinations: readonly Destination[],
+  pin: OffsetPin,
+): PlanTargets {
+  const logs = destinations.map(({ opened: { state: { id } }, toOffset }) => (
+    { id, offset: pin(id, toOffset) }
+  ));
+  return { logs };
 }
 
 /** Returns the remarks of a plan about the offsets that were clamped. */

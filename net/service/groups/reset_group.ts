@@ -30,8 +30,10 @@ import { commitShift } from "../cursors/cursor_changes.ts";
 import {
   describeClamps,
   type Destination,
+  pinDestination,
   resolveShift,
   toDestination,
+  toTargets,
 } from "../cursors/destination.ts";
 import {
   type OpenedLog,
@@ -66,6 +68,11 @@ import { previewFeature, withFeature } from "../requests/level_raise.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { describeLog } from "../../../core/cluster/logs/log_descriptions.ts";
 import { requireTopic } from "../logs/live_topics.ts";
+import {
+  checkConfirmed,
+  type OffsetPin,
+  pinOffsets,
+} from "../../../core/cluster/retention/plan_scope.ts";
 
 type Request = Plain<api.ResetGroupRequest>;
 
@@ -109,14 +116,19 @@ export async function resetGroup(
   await groupBarrier(raftGroup, call, [request.name]);
   authorizeGroup(raftGroup, call.peer, request.name);
   const identity = identifyGroup(raftGroup, call.peer, request.name);
+  const pin = pinOffsets(request);
   const moves: Move[] = [];
   for (const target of findTargets(raftGroup, call, request)) {
     await pauseScan(raftGroup, call);
-    moves.push(
-      await resolveMove(raftGroup, call, { request, identity, target }),
-    );
+    const move = await resolveMove(raftGroup, call, {
+      request,
+      identity,
+      target,
+    });
+    moves.push(pinDestination(move, pin));
   }
-  const { plan, ...totals } = planReset(raftGroup, identity, moves);
+  const { plan, ...totals } = planReset(raftGroup, identity, moves, pin);
+  checkConfirmed(plan, request);
   const scope = { replica: raftGroup.replica, call };
   if (request.dryRun) previewFeature(scope, FEATURES.consumerGroups);
   else {
@@ -148,13 +160,14 @@ export async function shiftGroup(
   const identity = identifyGroup(raftGroup, call.peer, name);
   const targets = findTargets(raftGroup, call, request);
   if (findOwner(raftGroup, name) === undefined) throw noSuchGroupError(name);
+  const pin = pinOffsets(request);
   const moves: Move[] = [];
   for (const target of targets) {
     await pauseScan(raftGroup, call);
     const opened = openLog(raftGroup, findLogName(raftGroup, target), call);
     const from = findResumeOffset(raftGroup, identity, opened);
     if (from === undefined) continue;
-    const destination = resolveShift(opened, { from, by });
+    const destination = pinDestination(resolveShift(opened, { from, by }), pin);
     moves.push({ ...target, ...destination, fromOffset: from });
   }
   if (moves.length === 0) {
@@ -165,7 +178,8 @@ export async function shiftGroup(
       }: it has no committed offset in the selected partitions`,
     );
   }
-  const { plan, ...totals } = planReset(raftGroup, identity, moves);
+  const { plan, ...totals } = planReset(raftGroup, identity, moves, pin);
+  checkConfirmed(plan, request);
   const scope = { replica: raftGroup.replica, call };
   if (request.dryRun) previewFeature(scope, FEATURES.relativeResets);
   else {
@@ -314,6 +328,7 @@ function planReset(
   raftGroup: RaftGroup,
   { id, cursorName: name, owner }: GroupIdentity,
   moves: readonly Move[],
+  pin: OffsetPin,
 ): { plan: Plan; skippedRecords: number; repeatedRecords: number } {
   const cursors = moves.map(({ opened, logId, fromOffset, toOffset }) => {
     const holder = raftGroup.replica.cursors.get({ logId, name })?.holder ?? "";
@@ -335,6 +350,7 @@ function planReset(
       ...describeClamps(raftGroup.replica, moves),
       ...describeGaps(moves.map(({ opened }) => opened.state)),
     ],
+    targets: toTargets(moves, pin),
     rejection: currentMembers(raftGroup, id).length > 0
       ? HAS_MEMBERS
       : hasPendingOffsets

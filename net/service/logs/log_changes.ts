@@ -16,7 +16,10 @@ import {
 } from "../../../core/cluster/logs/log_lifetime.ts";
 import { encodeProducers } from "../../../core/cluster/streams/producers.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
-import { throwIfRejected } from "../../../core/cluster/retention/plan.ts";
+import {
+  asOpenEnded,
+  throwIfRejected,
+} from "../../../core/cluster/retention/plan.ts";
 import { planDeletion } from "../../../core/cluster/retention/plan_records.ts";
 import { PAUSE_LABEL } from "../../../core/cluster/logs/retention_pause.ts";
 import { validateLabels } from "../../../core/cluster/logs/setting_rules.ts";
@@ -52,6 +55,10 @@ import {
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { LOGS } from "../../../core/cluster/section_tags.ts";
 import { removeTopic, requireTopic } from "./live_topics.ts";
+import {
+  checkConfirmed,
+  type Confirmation,
+} from "../../../core/cluster/retention/plan_scope.ts";
 
 /** Maximum number of partitions that one request alters concurrently. */
 const EXTENSIONS_IN_FLIGHT_MAX = 256;
@@ -72,7 +79,7 @@ export interface DescribeLogRequest {
 }
 
 /** A request to delete a log. */
-export interface DeleteLogRequest {
+export interface DeleteLogRequest extends Confirmation {
   readonly name: string;
   /**
    * The ID that the log must have. If it is undefined or 0, any log is
@@ -173,6 +180,7 @@ export async function alterLog(
   const effect = findTopicEffect(raftGroup.replica, log.id, change);
   const logPlan = await planAlteration(raftGroup, call, log, change);
   const plan = { ...logPlan, remarks: [...logPlan.remarks, ...effect.remarks] };
+  checkConfirmed(plan, request);
   const command = { kind: "alter", id: log.id, change } as const;
   if (request.dryRun) {
     const scope = { replica: raftGroup.replica, call };
@@ -221,9 +229,12 @@ export async function deleteLog(
   }
   checkRules(raftGroup, { kind: "delete", id: log.id });
   const view = withCursors(raftGroup, log);
-  const plan = addTransactionRemarks(raftGroup, planDeletion(view), [{
-    logId: log.id,
-  }]);
+  const plan = addTransactionRemarks(
+    raftGroup,
+    asOpenEnded(planDeletion(view), [log.id]),
+    [{ logId: log.id }],
+  );
+  checkConfirmed(plan, request);
   const response = {
     log: redactLog(
       raftGroup.guard,
@@ -249,6 +260,7 @@ async function deleteWholeTopic(
 ): Promise<DeletedLog> {
   const topic = requireTopic(raftGroup, log.name);
   const plan = planWholeTopic(raftGroup, topic);
+  checkConfirmed(plan, request);
   const info = redactLog(
     raftGroup.guard,
     call.peer,

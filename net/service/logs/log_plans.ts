@@ -16,6 +16,7 @@ import { applyLogChange } from "../../../core/cluster/logs/log_settings.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
 import { isExpired } from "../../../core/cluster/logs/log_lifetime.ts";
 import {
+  asOpenEnded,
   NO_EFFECT,
   type Plan,
   type PlanRejection,
@@ -86,7 +87,7 @@ export function planWholeTopic(raftGroup: RaftGroup, topic: Topic): Plan {
   );
   return addTransactionRemarks(
     raftGroup,
-    plan,
+    asOpenEnded(plan, topic.logIds),
     topic.logIds.map((logId) => ({ logId })),
   );
 }
@@ -119,7 +120,10 @@ export async function planTopicAlteration(
   }
   const description = `change the configuration of topic ${topic.name}`;
   remarks = [...remarks, ...describeGaps(trimmed)];
-  return { change: description, ...sumPlans(plans), remarks };
+  return asOpenEnded(
+    { change: description, ...sumPlans(plans), remarks },
+    topic.logIds,
+  );
 }
 
 /** Returns the logs of a topic with their cursors, except for internal ones. */
@@ -169,11 +173,9 @@ export async function planAlteration(
     return planReleaseOfAll(raftGroup, call);
   }
   if (isReleased(PAUSE_LABEL)) {
-    return planRelease(
-      raftGroup,
-      call,
-      withCursors(raftGroup, { ...log, ...applyLogChange(log, change) }),
-    );
+    const released = { ...log, ...applyLogChange(log, change) };
+    const view = withCursors(raftGroup, released);
+    return asOpenEnded(await planRelease(raftGroup, call, view), [log.id]);
   }
   const findCursors = () => withCursors(raftGroup, log);
   const plan = await planLogChange(raftGroup, call, {
@@ -181,7 +183,10 @@ export async function planAlteration(
     change,
     findCursors,
   });
-  return keepsSettings(log, change) ? { ...plan, isUnchanged: true } : plan;
+  return asOpenEnded(
+    keepsSettings(log, change) ? { ...plan, isUnchanged: true } : plan,
+    [log.id],
+  );
 }
 
 /** Reports whether a change leaves the settings of a log as they are. */
@@ -224,7 +229,11 @@ async function planReleaseOfAll(
     ...hasCompaction ? ["compaction can now delete old tombstones"] : [],
     ...describeGaps(trimmed),
   ];
-  return { change: "release all topics", ...sumPlans(plans), remarks };
+  return asOpenEnded({
+    change: "release all topics",
+    ...sumPlans(plans),
+    remarks,
+  }, trimmed.map(({ id }) => id));
 }
 
 /** Returns the plan of resuming the retention of a log. */

@@ -37,6 +37,10 @@ import type { Call } from "../types.ts";
 import { replacedTopicError } from "./errors.ts";
 import { TopicFetch } from "./fetch.ts";
 import { produceToTopic } from "./produce.ts";
+import {
+  checkConfirmed,
+  pinOffsets,
+} from "../../../core/cluster/retention/plan_scope.ts";
 
 /** The operations on the records of topics. */
 export interface TopicRecordOperations {
@@ -128,9 +132,10 @@ async function trimTopic(
       );
     },
   );
+  const pin = pinOffsets(request);
   const deletions = topic.logIds.map((logId, partition) => ({
     logId,
-    startOffset: offsets[partition]!,
+    startOffset: pin(logId, offsets[partition]!),
     beforeTimeMs: beforeLatest ? undefined : beforeTimeMs,
   }));
   const storedJobs = await countTrimmedJobs(raftGroup, call, deletions);
@@ -143,16 +148,20 @@ async function trimTopic(
     change: beforeLatest
       ? `delete the records of topic ${name}`
       : `delete the records of topic ${name} before ${time}`,
-    startOffsets: offsets,
+    startOffsets: deletions.map(({ startOffset }) => startOffset),
     storedJobs,
   });
+  const targets = {
+    logs: deletions.map((it) => ({ id: it.logId, offset: it.startOffset })),
+  };
   const plan = erasure.describe(
     addTransactionRemarks(
       raftGroup,
-      { ...effect, storedJobs },
+      { ...effect, storedJobs, targets },
       deletions,
     ),
   );
+  checkConfirmed(plan, request);
   if (!request.dryRun) {
     await forEachConcurrently(
       logs.entries(),

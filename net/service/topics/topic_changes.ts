@@ -62,6 +62,7 @@ import {
   removeTopic,
   requireTopic,
 } from "../logs/live_topics.ts";
+import { checkConfirmed } from "../../../core/cluster/retention/plan_scope.ts";
 
 /** The description of a topic, without its records. */
 export type TopicInfo = Pick<
@@ -274,8 +275,10 @@ async function extendReaders(
 export async function configureTopic(
   raftGroup: RaftGroup,
   call: Call,
-  { name, changes, replace, dryRun, includePlan }: ConfigureRequest,
+  request: ConfigureRequest,
 ): Promise<TopicInfo & { readonly plan?: PlanReport | undefined }> {
+  const { name, changes, replace, dryRun } = request;
+  const includePlan = request.includePlan || request.confirmed !== undefined;
   for (let attempt = 1;; attempt++) {
     const topic = requireTopic(raftGroup, name);
     const info = describeTopic(raftGroup, topic);
@@ -294,7 +297,7 @@ export async function configureTopic(
     } as const;
     check(raftGroup, command);
     // A partition can have settings of its own.
-    const isUnchanged = includePlan === true &&
+    const isUnchanged = includePlan &&
       hasSameEntries(configs, before) &&
       topic.logIds.every((id) => {
         const settings = raftGroup.replica.logs.settings(id)!;
@@ -306,6 +309,7 @@ export async function configureTopic(
         change: command.change,
       })
       : undefined;
+    if (plan !== undefined) checkConfirmed(plan, request);
     try {
       const scope = { replica: raftGroup.replica, call };
       await executeUnlessDryRun(scope, encodeTopicCommand(command), { dryRun });

@@ -40,6 +40,15 @@ import {
 } from "./group_filter.ts";
 import { toCursorName } from "../../../group_cursor_names.ts";
 import { authorizeGroup, changeGroups, findOwner } from "./group_store.ts";
+import {
+  checkConfirmed,
+  getScope,
+  hashGroupName,
+} from "../../../../core/cluster/retention/plan_scope.ts";
+import {
+  NO_EFFECT,
+  type Plan,
+} from "../../../../core/cluster/retention/plan.ts";
 
 /** The number of groups that fit in one "expire" command. */
 const EXPIRED_GROUPS_PER_COMMAND = 256;
@@ -90,15 +99,26 @@ export async function deleteGroup(
 export async function deleteGroups(
   raftGroup: RaftGroup,
   call: Call,
-  { filter = ALL_GROUPS, dryRun }: Plain<api.DeleteGroupsRequest>,
+  request: Plain<api.DeleteGroupsRequest>,
 ): Promise<Fields<api.DeleteGroupsResponse>> {
+  const { filter = ALL_GROUPS, dryRun, confirmed } = request;
   await groupBarrier(raftGroup, call, filter.names);
   checkDeletionFilter(raftGroup, call, filter);
-  const selected = await Array.fromAsync(
+  const matching = await Array.fromAsync(
     selectGroups(raftGroup, call, { filter, access: "delete" }),
+  );
+  const hashes = confirmed && new Set(confirmed.groups);
+  const isConfirmed = (id: string): boolean =>
+    hashes?.has(hashGroupName(id)) ?? true;
+  const isEmpty = (id: string): boolean =>
+    currentMembers(raftGroup, id).length === 0;
+  // A confirmed filter leaves out the groups that have come to match it since.
+  const selected = matching.filter((id) =>
+    isConfirmed(id) || !isEmpty(id) || filter.names.length > 0
   );
   const names = { deleted: [] as string[], active: [] as string[] };
   const jobCounts = countShareJobs(raftGroup);
+  checkConfirmed(planDeletion(selected.filter(isEmpty), jobCounts), request);
   try {
     for (const chunk of toChunks(selected, CONCURRENT_DELETIONS_MAX)) {
       await groupBarrier(raftGroup, call, chunk);
@@ -110,7 +130,7 @@ export async function deleteGroups(
       }
       const removals = await Promise.all(
         current.map((id) =>
-          currentMembers(raftGroup, id).length === 0 &&
+          isConfirmed(id) && isEmpty(id) &&
           (dryRun || removeUnlessJoined(raftGroup, call, id))
         ),
       );
@@ -128,9 +148,33 @@ export async function deleteGroups(
     deleted: names.deleted.slice(0, LISTED_GROUPS_MAX),
     activeCount: names.active.length,
     active: names.active.slice(0, LISTED_GROUPS_MAX),
-    ...names.deleted.flatMap((id) => jobCounts.get(toCursorName(id)) ?? [])
-      .reduce(addJobCounts, NO_JOBS),
+    ...sumJobCounts(names.deleted, jobCounts),
+    ...(dryRun && { scope: getScope(planDeletion(names.deleted, jobCounts)) }),
   };
+}
+
+/** Returns the plan for deleting groups. */
+function planDeletion(
+  groups: readonly string[],
+  jobCounts: ReadonlyMap<string, JobCounts>,
+): Plan {
+  const { openCount, deadCount } = sumJobCounts(groups, jobCounts);
+  return {
+    ...NO_EFFECT,
+    change: "delete the groups",
+    jobs: openCount,
+    letters: deadCount,
+    targets: { groups },
+    isOpenEnded: true,
+  };
+}
+
+function sumJobCounts(
+  groups: readonly string[],
+  jobCounts: ReadonlyMap<string, JobCounts>,
+): JobCounts {
+  return groups.flatMap((id) => jobCounts.get(toCursorName(id)) ?? [])
+    .reduce(addJobCounts, NO_JOBS);
 }
 
 /** Returns the numbers of jobs of each share group, by the name of its queues. It reads no records. */

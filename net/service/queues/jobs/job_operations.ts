@@ -45,6 +45,11 @@ import {
   DeadLetterLocks,
   requeueLetters,
 } from "../dead_letters/dead_letter_requeue.ts";
+import {
+  checkConfirmed,
+  getScope,
+} from "../../../../core/cluster/retention/plan_scope.ts";
+import { planJobChange } from "./job_plan.ts";
 
 const PAGE_SIZE_DEFAULT = 100;
 const PAGE_SIZE_MAX = 1_000;
@@ -136,11 +141,24 @@ async function executeJobChange(
   const name = authorizeRead(raftGroup, request.log, call);
   checkLogId(raftGroup, { name, id: request.logId || undefined }, call.peer);
   let mayHaveWritten = false;
-  const options = { ...change, onWrite: () => void (mayHaveWritten = true) };
-  try {
+  const onWrite = (): void => void (mayHaveWritten = true);
+  const run = async (request: JobChangeOptions["request"]) => {
+    const options = { ...change, request, onWrite };
     return request.ids.length > 0
       ? await changeJobsById(raftGroup, options)
       : await new JobChange(raftGroup, options).run();
+  };
+  try {
+    if (request.dryRun || request.confirmed !== undefined) {
+      const preview = await run({ ...request, dryRun: true });
+      const plan = planJobChange(raftGroup.replica, preview.changed, {
+        action: change.action,
+        log: name,
+      });
+      checkConfirmed(plan, request);
+      if (request.dryRun) return { ...preview, scope: getScope(plan) };
+    }
+    return await run(request);
   } catch (cause) {
     if (!mayHaveWritten || !isProglogError(cause)) throw cause;
     if (cause.code !== "not_leader") {

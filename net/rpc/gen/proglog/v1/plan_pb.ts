@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file proglog/v1/plan.proto.
  */
 export const file_proglog_v1_plan: GenFile = /*@__PURE__*/
-  fileDesc("ChVwcm9nbG9nL3YxL3BsYW4ucHJvdG8SCnByb2dsb2cudjEisgIKBFBsYW4SDgoGY2hhbmdlGAEgASgJEgwKBGRvbmUYAiABKAgSDwoHcmVmdXNhbBgDIAEoCRIPCgd3YXlfb3V0GAQgASgJEiQKBmJlZm9yZRgFIAEoCzIULnByb2dsb2cudjEuVm90ZXJTZXQSIwoFYWZ0ZXIYBiABKAsyFC5wcm9nbG9nLnYxLlZvdGVyU2V0Eg8KB3JlY29yZHMYByABKAQSDQoFYnl0ZXMYCCABKAQSKwoHY3Vyc29ycxgJIAMoCzIaLnByb2dsb2cudjEuQWZmZWN0ZWRDdXJzb3ISFAoMY3Vyc29yX2NvdW50GAogASgNEg8KB3JlbWFya3MYCyADKAkSFQoNY2FuX2JlX2ZvcmNlZBgMIAEoCBIUCgxpc191bmNoYW5nZWQYDSABKAgiWwoIVm90ZXJTZXQSDgoGdm90ZXJzGAEgAygJEg4KBnF1b3J1bRgCIAEoDRIRCglyZWFjaGFibGUYAyABKA0SHAoUZmF1bHRfdG9sZXJhbmNlX2xlZnQYBCABKBEijgEKDkFmZmVjdGVkQ3Vyc29yEgsKA2xvZxgBIAEoCRIMCgRuYW1lGAIgASgJEg4KBmhvbGRlchgDIAEoCRITCgtmcm9tX29mZnNldBgEIAEoBBIRCgl0b19vZmZzZXQYBSABKAQSDwoHc2tpcHBlZBgGIAEoBBIYChByZXBlYXRlZF9yZWNvcmRzGAcgASgEQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw");
+  fileDesc("ChVwcm9nbG9nL3YxL3BsYW4ucHJvdG8SCnByb2dsb2cudjEi2AIKBFBsYW4SDgoGY2hhbmdlGAEgASgJEgwKBGRvbmUYAiABKAgSDwoHcmVmdXNhbBgDIAEoCRIPCgd3YXlfb3V0GAQgASgJEiQKBmJlZm9yZRgFIAEoCzIULnByb2dsb2cudjEuVm90ZXJTZXQSIwoFYWZ0ZXIYBiABKAsyFC5wcm9nbG9nLnYxLlZvdGVyU2V0Eg8KB3JlY29yZHMYByABKAQSDQoFYnl0ZXMYCCABKAQSKwoHY3Vyc29ycxgJIAMoCzIaLnByb2dsb2cudjEuQWZmZWN0ZWRDdXJzb3ISFAoMY3Vyc29yX2NvdW50GAogASgNEg8KB3JlbWFya3MYCyADKAkSFQoNY2FuX2JlX2ZvcmNlZBgMIAEoCBIUCgxpc191bmNoYW5nZWQYDSABKAgSJAoFc2NvcGUYDiABKAsyFS5wcm9nbG9nLnYxLlBsYW5TY29wZSKHAgoJUGxhblNjb3BlEiQKBGxvZ3MYASADKAsyFi5wcm9nbG9nLnYxLlBsYW5uZWRMb2cSDQoFbm9kZXMYAiADKAkSDgoGZ3JvdXBzGAMgAygHEg8KB3JlY29yZHMYBCABKAQSDwoHc2tpcHBlZBgFIAEoBBIYChByZXBlYXRlZF9yZWNvcmRzGAYgASgEEgwKBGpvYnMYByABKAQSEQoJZGVhZF9qb2JzGAggASgEEiEKFGZhdWx0X3RvbGVyYW5jZV9sZWZ0GAkgASgRSACIAQESHAoUaW5jbHVkZXNfbmV3X3JlY29yZHMYCiABKAhCFwoVX2ZhdWx0X3RvbGVyYW5jZV9sZWZ0IigKClBsYW5uZWRMb2cSCgoCaWQYASABKA0SDgoGb2Zmc2V0GAIgASgEIlsKCFZvdGVyU2V0Eg4KBnZvdGVycxgBIAMoCRIOCgZxdW9ydW0YAiABKA0SEQoJcmVhY2hhYmxlGAMgASgNEhwKFGZhdWx0X3RvbGVyYW5jZV9sZWZ0GAQgASgRIo4BCg5BZmZlY3RlZEN1cnNvchILCgNsb2cYASABKAkSDAoEbmFtZRgCIAEoCRIOCgZob2xkZXIYAyABKAkSEwoLZnJvbV9vZmZzZXQYBCABKAQSEQoJdG9fb2Zmc2V0GAUgASgEEg8KB3NraXBwZWQYBiABKAQSGAoQcmVwZWF0ZWRfcmVjb3JkcxgHIAEoBEIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM");
 
 /**
  * @generated from message proglog.v1.Plan
@@ -103,6 +103,13 @@ export type Plan = Message<"proglog.v1.Plan"> & {
    * @generated from field: bool is_unchanged = 13;
    */
   isUnchanged: boolean;
+
+  /**
+   * Only after the dry run of a call whose request has the field `confirmed`.
+   *
+   * @generated from field: proglog.v1.PlanScope scope = 14;
+   */
+  scope?: PlanScope | undefined;
 };
 
 /**
@@ -111,6 +118,119 @@ export type Plan = Message<"proglog.v1.Plan"> & {
  */
 export const PlanSchema: GenMessage<Plan> = /*@__PURE__*/
   messageDesc(file_proglog_v1_plan, 0);
+
+/**
+ * The targets and the losses of a plan. A request that sends it back as `confirmed`
+ * executes that plan: a position such as "latest" stays at the previewed offset, and the
+ * call fails with the error kind "plan_changed" if it has other targets or would lose more.
+ *
+ * @generated from message proglog.v1.PlanScope
+ */
+export type PlanScope = Message<"proglog.v1.PlanScope"> & {
+  /**
+   * @generated from field: repeated proglog.v1.PlannedLog logs = 1;
+   */
+  logs: PlannedLog[];
+
+  /**
+   * The IDs of the nodes that are removed or overruled.
+   *
+   * @generated from field: repeated string nodes = 2;
+   */
+  nodes: string[];
+
+  /**
+   * The CRC-32 of the name of each deleted group. A filter can select too many to name.
+   *
+   * @generated from field: repeated fixed32 groups = 3;
+   */
+  groups: number[];
+
+  /**
+   * Records that are deleted.
+   *
+   * @generated from field: uint64 records = 4;
+   */
+  records: bigint;
+
+  /**
+   * Records that readers miss, summed over all readers.
+   *
+   * @generated from field: uint64 skipped = 5;
+   */
+  skipped: bigint;
+
+  /**
+   * Records that readers read again, summed over all readers.
+   *
+   * @generated from field: uint64 repeated_records = 6;
+   */
+  repeatedRecords: bigint;
+
+  /**
+   * Open jobs that are deleted or interrupted.
+   *
+   * @generated from field: uint64 jobs = 7;
+   */
+  jobs: bigint;
+
+  /**
+   * Dead jobs that can no longer be retried.
+   *
+   * @generated from field: uint64 dead_jobs = 8;
+   */
+  deadJobs: bigint;
+
+  /**
+   * `Plan.after.fault_tolerance_left`, if the change affects the voters.
+   *
+   * @generated from field: optional sint32 fault_tolerance_left = 9;
+   */
+  faultToleranceLeft?: number | undefined;
+
+  /**
+   * Set by the caller, for a deletion or a change of retention in a topic that is being
+   * written to: the losses may then have grown since the dry run. The targets may not.
+   *
+   * @generated from field: bool includes_new_records = 10;
+   */
+  includesNewRecords: boolean;
+};
+
+/**
+ * Describes the message proglog.v1.PlanScope.
+ * Use `create(PlanScopeSchema)` to create a new message.
+ */
+export const PlanScopeSchema: GenMessage<PlanScope> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_plan, 1);
+
+/**
+ * A partition that a plan changes.
+ *
+ * @generated from message proglog.v1.PlannedLog
+ */
+export type PlannedLog = Message<"proglog.v1.PlannedLog"> & {
+  /**
+   * The ID of its log.
+   *
+   * @generated from field: uint32 id = 1;
+   */
+  id: number;
+
+  /**
+   * The offset up to which a trim, a reset or a change of jobs reaches; otherwise 0.
+   *
+   * @generated from field: uint64 offset = 2;
+   */
+  offset: bigint;
+};
+
+/**
+ * Describes the message proglog.v1.PlannedLog.
+ * Use `create(PlannedLogSchema)` to create a new message.
+ */
+export const PlannedLogSchema: GenMessage<PlannedLog> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_plan, 2);
 
 /**
  * The voters of a cluster.
@@ -150,7 +270,7 @@ export type VoterSet = Message<"proglog.v1.VoterSet"> & {
  * Use `create(VoterSetSchema)` to create a new message.
  */
 export const VoterSetSchema: GenMessage<VoterSet> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_plan, 1);
+  messageDesc(file_proglog_v1_plan, 3);
 
 /**
  * A cursor that a change moves. For a deleted cursor or log, `to_offset` is the end of
@@ -204,5 +324,5 @@ export type AffectedCursor = Message<"proglog.v1.AffectedCursor"> & {
  * Use `create(AffectedCursorSchema)` to create a new message.
  */
 export const AffectedCursorSchema: GenMessage<AffectedCursor> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_plan, 2);
+  messageDesc(file_proglog_v1_plan, 4);
 

@@ -1,7 +1,9 @@
 /**
  * A confirmation dialog for destructive changes. It shows the result of a dry
  * run, repeats the dry run whenever the input changes, and enables the confirm
- * button only if the change is possible.
+ * button only if the change is possible. The confirmation carries the scope of
+ * that dry run. If the cluster finds that the change exceeds it, the dialog shows a
+ * new preview.
  */
 import type { ComponentChild, ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -12,10 +14,10 @@ import {
   QUEUE_HOLDER,
   QUEUE_NAME_DEFAULT,
 } from "../../../core/text/vocabulary.ts";
-import { call, callChange } from "./api.ts";
+import { call, callChange, CallError } from "./api.ts";
 import type { AffectedCursor, Plan, VoterSet } from "./messages.ts";
 import { type Locate, usePartitions } from "./partitions.ts";
-import { html } from "./view.ts";
+import { html, keepOpenWhile } from "./view.ts";
 import {
   errorMessage,
   formatBytes,
@@ -26,6 +28,8 @@ import {
 
 /** The debounce delay between the last input and the dry run. */
 const DEBOUNCE_MS = 200;
+/** The delay after which a rejected preview is repeated, because its obstacle may be gone. */
+const REFRESH_MS = 2_000;
 
 /** A change that the user is asked to confirm. */
 export interface Change {
@@ -47,6 +51,8 @@ export interface Change {
 /** The response of a change or of its dry run. */
 interface Result {
   readonly plan?: Plan;
+  /** The scope of a call that returns no plan. */
+  readonly scope?: Plan["scope"];
 }
 
 interface Props extends Change {
@@ -90,8 +96,13 @@ export function ChangeDialog(props: Props) {
   const [isApplying, setApplying] = useState(false);
   const [isForced, setForced] = useState(false);
   const [previewCount, setPreviewCount] = useState(0);
+  /** The error of a confirmation that exceeded the former preview of this request. */
+  const [outdated, setOutdated] = useState<CallError>();
+  const includesNewRecords = outdated?.info.metadata?.["reason"] === "growth";
   const options = props.node === undefined ? {} : { node: props.node };
-  const send = async (fields: { dryRun?: true; force?: true }) => {
+  const send = async (
+    fields: { dryRun?: true; force?: true; confirmed?: object },
+  ) => {
     const result = await (fields.dryRun ? call : callChange)<Result>(
       method,
       { ...request, ...fields },
@@ -117,35 +128,63 @@ export function ChangeDialog(props: Props) {
       clearTimeout(timer);
     };
   }, [requestKey, previewCount]);
+  useEffect(() => setOutdated(undefined), [requestKey]);
+  const previewed = preview.kind === "done" ? preview.result : {};
+  const { plan, scope = plan?.scope } = previewed;
+  useEffect(() => {
+    if (!plan?.refusal || isForced) return;
+    let isStale = false;
+    const timer = setTimeout(async () => {
+      const preview = await toPreview(send({ dryRun: true }), props);
+      if (!isStale) setPreview(preview);
+    }, REFRESH_MS);
+    return () => {
+      isStale = true;
+      clearTimeout(timer);
+    };
+  }, [preview, isForced]);
   const handleSubmit = async (event: Event) => {
     event.preventDefault();
     setApplying(true);
     try {
-      const result = await send(isForced ? { force: true } : {});
+      const result = await send({
+        ...isForced && { force: true },
+        ...scope && { confirmed: { ...scope, includesNewRecords } },
+      });
       dialog.current?.close();
       props.onDone?.(result);
     } catch (error) {
-      setPreview({ kind: "failed", message: errorMessage(error) });
+      if (isPlanChanged(error)) {
+        setOutdated(error);
+        setPreview({ kind: "loading" });
+        setPreviewCount(previewCount + 1);
+      } else setPreview({ kind: "failed", message: errorMessage(error) });
     }
     setApplying(false);
   };
-  const plan = preview.kind === "done" ? preview.result.plan : undefined;
   const isRejected = preview.kind !== "done" || Boolean(plan?.refusal);
   const canConfirm = request !== undefined &&
     (!isRejected || isForced && plan?.canBeForced);
   return html`
-    <dialog ref=${dialog} onClose=${onClose} aria-labelledby="change-title">
+    <dialog ref=${dialog} onClose=${onClose} aria-labelledby="change-title"
+      ...${keepOpenWhile(isApplying)}>
       <form onSubmit=${handleSubmit}>
         <h2 id="change-title">${title}</h2>
         <p class="quiet">${description}</p>
         ${children}
+        ${outdated && html`
+          <p class="warn" role="alert">${outdated.message}. Nothing was changed.
+            ${includesNewRecords &&
+              " The change now also covers whatever is written until you confirm it."}</p>
+        `}
         <div class="plan" role="status">${renderPreview(preview, props)}</div>
         ${isRejected && plan?.canBeForced && html`
           <label class="choice"><input type="checkbox" checked=${isForced}
             onChange=${() => setForced(!isForced)} /> Force this change</label>
         `}
         <p class="actions">
-          <button type="button" onClick=${() => dialog.current?.close()}>
+          <button type="button" disabled=${isApplying}
+            onClick=${() => dialog.current?.close()}>
             Cancel</button>
           ${preview.kind === "failed" && html`
             <button type="button" onClick=${() =>
@@ -159,6 +198,11 @@ export function ChangeDialog(props: Props) {
       </form>
     </dialog>
   `;
+}
+
+function isPlanChanged(error: unknown): error is CallError {
+  return error instanceof CallError &&
+    error.info.metadata?.["kind"] === "plan_changed";
 }
 
 async function toPreview(

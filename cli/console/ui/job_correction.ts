@@ -28,6 +28,8 @@ export interface Draft {
   readonly text: string;
   /** The description of its schema, or an empty string if it is plain text. */
   readonly schemaLabel: string;
+  /** Whether the job's value is JSON without a schema. */
+  readonly wasJson?: boolean;
   /** Returns the bytes of an edited text in base64. Throws if it does not fit the schema. */
   encode(text: string): Promise<string>;
 }
@@ -91,9 +93,24 @@ export function createTextDraft(original: string): Draft {
   return {
     text: original.replace(LINE_END, "\n"),
     schemaLabel: "",
+    wasJson: isJson(original),
     encode: (text) =>
       Promise.resolve(encodeText(text.replace(LINE_END, lineEnd))),
   };
+}
+
+/** Reports whether a draft replaces JSON with a text that is not JSON. */
+export function breaksJson({ wasJson = false, text }: Draft): boolean {
+  return wasJson && !isJson(text);
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 /**

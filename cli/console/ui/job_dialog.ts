@@ -13,15 +13,23 @@ import {
   selectAllJobs,
   toJobSelection,
 } from "./job_api.ts";
-import { correctJob, type Draft, loadDraft } from "./job_correction.ts";
+import {
+  breaksJson,
+  correctJob,
+  type Draft,
+  loadDraft,
+} from "./job_correction.ts";
 import type { Job, Queue } from "./messages.ts";
 import { usePartitions } from "./partitions.ts";
 import { formatPartitionSuffix, type Tab } from "./queue_list.ts";
-import { getInputValue, html } from "./view.ts";
+import { getInputValue, html, keepOpenWhile } from "./view.ts";
 import { errorMessage, pluralize } from "./format.ts";
 
 const OPEN_CORRECTION_EFFECT =
   "The job is stopped as a dead job, and then runs with this value and no failed attempts. Later jobs with its key may run first.";
+
+const BROKEN_JSON_QUESTION =
+  "The job's value was JSON, but the new value is not valid JSON. Run the job with it anyway?";
 
 /** An action on one job, or on all jobs of a tab. */
 export interface JobRequest {
@@ -50,10 +58,13 @@ export function JobDialog(props: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const result = useRef<ActionResult | undefined>(undefined);
   const isWholeTab = typeof target === "string";
-  // A job that was found by its ID may be in another partition.
-  const queue = isWholeTab || target.log === ""
-    ? props.queue
-    : { ...props.queue, log: target.log };
+  // The dialog keeps the queue that it was opened for. A job that was found by its ID may
+  // be in another partition.
+  const [queue] = useState(
+    isWholeTab || target.log === ""
+      ? props.queue
+      : { ...props.queue, log: target.log },
+  );
   const locate = usePartitions([queue.log]);
   const state = isWholeTab ? target : formatJobState(target);
   const [selection, setSelection] = useState<JobSelection | undefined>(
@@ -90,7 +101,7 @@ export function JobDialog(props: Props) {
     : pluralize(selection.offsets.length, `${state} job`);
   const place = formatPartitionSuffix({
     ...locate(queue.log),
-    partitionCount: props.queue.partitionCount ?? 1,
+    partitionCount: queue.partitionCount ?? 1,
   });
   const label = action === "retry" ? "Retry" : "Discard";
   // A correction that has failed to load must not turn into a retry of the former data.
@@ -102,26 +113,38 @@ export function JobDialog(props: Props) {
   const handleSubmit = async (event: Event) => {
     event.preventDefault();
     if (!canSubmit) return;
+    if (draft && breaksJson(draft) && !confirm(BROKEN_JSON_QUESTION)) return;
     setBusy(true);
     try {
       const pinned = { ...queue, logId };
       const counts = draft === undefined
         ? await changeJobs(pinned, { action, selection, drop })
         : await applyDraft(pinned, target as Job, draft);
-      result.current = summarizeResult({ action, target, place }, counts);
-      dialog.current?.close();
+      const summary = summarizeResult({ action, target, place }, counts);
+      if (counts.changed === 0 && summary.kind === "bad") {
+        setFailure(summary.text);
+      } else {
+        result.current = summary;
+        dialog.current?.close();
+      }
     } catch (error) {
       setFailure(errorMessage(error));
     }
     setBusy(false);
   };
   return html`
-    <dialog ref=${dialog} aria-labelledby="job-title"
+    <dialog ref=${dialog} aria-labelledby="job-title" ...${keepOpenWhile(
+      isBusy,
+    )}
       onClose=${() => onClose(result.current)}>
       <form onSubmit=${handleSubmit}>
         <h2 id="job-title">${props.isCorrection
           ? "Correct"
           : label} ${subject}${place}</h2>
+        <p class="quiet">In the queue ${formatQueueTitle(
+          locate(queue.log).topic,
+          queue.name,
+        )}</p>
         <p>${effect}</p>
         ${renderOtherQueues(locate(queue.log).topic, otherQueues)}
         ${retriesDead && !isWholeTab && !props.isCorrection && !draft && html`
@@ -136,7 +159,8 @@ export function JobDialog(props: Props) {
         `}
         ${failure !== "" && html`<p class="bad" role="alert">${failure}</p>`}
         <p class="actions">
-          <button type="button" onClick=${() => dialog.current?.close()}>
+          <button type="button" disabled=${isBusy}
+            onClick=${() => dialog.current?.close()}>
             Cancel</button>
           <button class=${action === "retry" ? "main" : "danger"}
             disabled=${!canSubmit}>${label}</button>

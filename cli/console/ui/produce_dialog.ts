@@ -8,8 +8,6 @@ import type { RecordSource } from "./record_source.ts";
 import { useSchemaChoice } from "./schema_choice.ts";
 import { getInputValue, html } from "./view.ts";
 
-const DOUBLE_CLICK_MS = 500;
-
 interface Props extends RecordSource {
   /** Whether the log requires keys, and the form offers tombstones. */
   readonly isCompacted: boolean;
@@ -27,21 +25,18 @@ export function ProduceDialog(props: Props) {
   const [isTombstone, setIsTombstone] = useState(false);
   const [status, setStatus] = useState({ kind: "good", text: "" });
   const [isBusy, setBusy] = useState(false);
-  const appendedMs = useRef(-Infinity);
+  /** Whether the form is as an append left it. A second Enter would append its emptied value. */
+  const [isSpent, setSpent] = useState(false);
   const [retryCount, setRetryCount] = useState(0);
   const retries = { retryCount, onRetry: () => setRetryCount(retryCount + 1) };
   const keySchema = useSchemaChoice({ topic, role: "key" }, retries);
   const valueSchema = useSchemaChoice({ topic, role: "value" }, retries);
-  const canAppend = !isBusy && (key === "" || keySchema.isMade) &&
+  const canAppend = !isBusy && !isSpent && (key === "" || keySchema.isMade) &&
     (isTombstone || valueSchema.isMade);
   useEffect(() => dialog.current?.showModal(), []);
   const handleSubmit = async (event: Event) => {
     event.preventDefault();
     if (!canAppend) return;
-    // The second click of a double click would append the emptied field.
-    if (
-      value === "" && performance.now() - appendedMs.current < DOUBLE_CLICK_MS
-    ) return;
     setBusy(true);
     try {
       // The cluster chooses the partition from the encoded key, as Kafka's producers do.
@@ -54,7 +49,7 @@ export function ProduceDialog(props: Props) {
       const text = await appendRecord(props, record);
       setStatus({ kind: "good", text });
       setValue("");
-      appendedMs.current = performance.now();
+      setSpent(true);
     } catch (error) {
       setStatus({ kind: "bad", text: errorMessage(error) });
     }
@@ -67,7 +62,8 @@ export function ProduceDialog(props: Props) {
   };
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="produce-title">
-      <form onSubmit=${handleSubmit} onKeyDown=${submitOnCtrlEnter}>
+      <form onSubmit=${handleSubmit} onKeyDown=${submitOnCtrlEnter}
+        onInput=${() => setSpent(false)}>
         <h2 id="produce-title">New record in ${title}</h2>
         <label class="field">Value
           <textarea rows="7" autofocus spellcheck="false" value=${value}

@@ -75,8 +75,11 @@ function QueuePage({ path }: { readonly path: string }) {
     : id !== "" || /^\d+$/.test(target)
     ? undefined
     : "open";
-  // A request must not apply to a new queue with the same name.
-  useEffect(() => setRequest(undefined), [queue === undefined]);
+  // A dialog must not apply to another queue, or to a new one with the same name.
+  useEffect(() => {
+    setRequest(undefined);
+    setDialogKind(undefined);
+  }, [path, queue === undefined]);
   const handleJobDialogClose = (result: ActionResult | undefined) => {
     setRequest(undefined);
     if (result !== undefined) setResult({ ...result, path });

@@ -113,13 +113,11 @@ export function ConfigureTopicDialog({ topic, onClose }: TopicDialogProps) {
 /** Renders the dialog that deletes all partitions of a topic. */
 export function DeleteTopicDialog({ topic, onClose }: TopicDialogProps) {
   const { name } = topic;
-  // The ID stays that of the previewed topic, even if another one takes its name.
-  const [expectLogId] = useState(topic.id);
   return html`
     <${ChangeDialog} title="Delete topic ${name}" confirmLabel="Delete"
       description="Permanently deletes all partitions with their records and settings, and the positions of their readers."
       method="proglog.v1.Logs/Delete"
-      request=${{ name, expectLogId, wholeTopic: true }}
+      request=${{ name, wholeTopic: true }}
       onClose=${onClose} onDone=${() => location.hash = "#topics"} />
   `;
 }

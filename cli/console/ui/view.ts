@@ -152,3 +152,10 @@ export function renderClusterFailure(
   return snapshot !== undefined &&
     renderPollFailure({ data: snapshot, failure });
 }
+
+/** Returns the attributes that keep Escape from closing a dialog while its action runs. */
+export function keepOpenWhile(isBusy: boolean): object {
+  return isBusy
+    ? { closedby: "none", onCancel: (event: Event) => event.preventDefault() }
+    : {};
+}

@@ -66,6 +66,7 @@ export class LossAcceptance {
       }
     }
     if (lost.length === 0 && doubt !== undefined) throw doubt;
+    this.#options.checkLoss?.(lost);
     if (this.#options.dryRun || packs.size === 0) return this.#describe(lost);
     await this.#parts.commands.require(FEATURES.lostPacks);
     if (lost.length > 0) await this.#requestFence();

@@ -74,6 +74,8 @@ export interface AcceptLossOptions {
   readonly dryRun: boolean;
   /** The only log whose loss is accepted. By default, that of all logs is. */
   readonly logId?: LogId | undefined;
+  /** Called with the lost ranges before they are given up. It throws to prevent that. */
+  readonly checkLoss?: (lost: readonly LostRange[]) => void;
 }
 
 /** A range of records that no node can read. */

@@ -37,6 +37,12 @@ import {
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { Logs } from "../../../core/cluster/logs/logs.ts";
 import { waitForCapacity } from "../records/fetch_stream.ts";
+import {
+  checkConfirmed,
+  getScope,
+} from "../../../core/cluster/retention/plan_scope.ts";
+import { NO_EFFECT, type Plan } from "../../../core/cluster/retention/plan.ts";
+import type { LostRange } from "../../../core/pack/salvage.ts";
 
 /** Maximum number of lost ranges in a response. */
 const LOST_RANGES_MAX = 1_000;
@@ -238,19 +244,37 @@ async function erase(
 async function acceptLoss(
   raftGroup: RaftGroup,
   { storage, call }: StorageContext,
-  { log, dryRun }: Plain<api.AcceptLossRequest>,
+  request: Plain<api.AcceptLossRequest>,
 ): Promise<Fields<api.AcceptLossResponse>> {
+  const { log, dryRun } = request;
   const logId = log === "" ? undefined : raftGroup.replica.logs.findId(log);
   if (log !== "" && logId === undefined) {
     throw noSuchLogError(raftGroup, log, call.peer);
   }
   const scope = { replica: raftGroup.replica, call };
+  const checkLoss = (lost: readonly LostRange[]): void =>
+    checkConfirmed(planLoss(lost), request);
   const accept = () =>
-    storage.acceptLoss({ logId, dryRun }).catch(rethrowStoreError);
+    storage.acceptLoss({ logId, dryRun, checkLoss }).catch(rethrowStoreError);
   const lost =
     await (dryRun ? accept() : withFeature(scope, FEATURES.lostPacks, accept));
   if (dryRun && lost.length > 0) previewFeature(scope, FEATURES.lostPacks);
-  return { lostRangeCount: lost.length, lost: lost.slice(0, LOST_RANGES_MAX) };
+  return {
+    lostRangeCount: lost.length,
+    lost: lost.slice(0, LOST_RANGES_MAX),
+    ...(dryRun && { scope: getScope(planLoss(lost)) }),
+  };
+}
+
+/** Returns the plan for giving up ranges of records. */
+function planLoss(lost: readonly LostRange[]): Plan {
+  const ids = new Set(lost.map(({ logId }) => logId));
+  return {
+    ...NO_EFFECT,
+    change: "accept the loss",
+    records: lost.reduce((sum, it) => sum + it.endOffset - it.fromOffset, 0),
+    targets: { logs: Array.from(ids, (id) => ({ id, offset: 0 })) },
+  };
 }
 
 function requireStorage({ storage }: AgentProcess): NodeStorage {

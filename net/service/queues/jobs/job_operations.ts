@@ -149,16 +149,15 @@ async function executeJobChange(
       : await new JobChange(raftGroup, options).run();
   };
   try {
-    if (request.dryRun || request.confirmed !== undefined) {
-      const preview = await run({ ...request, dryRun: true });
-      const plan = planJobChange(raftGroup.replica, preview.changed, {
-        action: change.action,
-        log: name,
-      });
-      checkConfirmed(plan, request);
-      if (request.dryRun) return { ...preview, scope: getScope(plan) };
-    }
-    return await run(request);
+    if (!request.dryRun && !request.confirmed) return await run(request);
+    const preview = await run({ ...request, dryRun: true });
+    const plan = planJobChange(raftGroup.replica, preview.changed, {
+      action: change.action,
+      log: name,
+    });
+    checkConfirmed(plan, request);
+    const response = request.dryRun ? preview : await run(request);
+    return { ...response, scope: getScope(plan) };
   } catch (cause) {
     if (!mayHaveWritten || !isProglogError(cause)) throw cause;
     if (cause.code !== "not_leader") {

@@ -103,6 +103,7 @@ Deno.test("removeNode() waits for a membership change that is in progress", asyn
     removeNode(replica, { node: "c", mode: "do", living: "refused" }, {
       host: { clock: time, scheduler: time },
       getLiveness: () => ({ alive: new Set(["a", "b"]), leaving: new Set() }),
+      amend: (plan) => plan,
     }),
   );
   assert.deepEqual(changes, [{ kind: "remove", id: "c" }]);

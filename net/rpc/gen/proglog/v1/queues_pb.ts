@@ -1670,7 +1670,8 @@ export type ChangeJobsResponse = Message<"proglog.v1.ChangeJobsResponse"> & {
   acceptsValue: boolean;
 
   /**
-   * Only after a dry run: the value for `confirmed`.
+   * After a dry run: the value for `confirmed`. After a confirmed call: the part of it that
+   * the call has used, which a caller subtracts if it confirms one preview in several calls.
    *
    * @generated from field: proglog.v1.PlanScope scope = 5;
    */

@@ -86,68 +86,26 @@ export function ChangeDialog(props: Props) {
     title,
     description,
     confirmLabel,
-    method,
     request,
     onClose,
     children,
   } = props;
   const dialog = useRef<HTMLDialogElement>(null);
-  const [preview, setPreview] = useState<Preview>({ kind: "loading" });
   const [isApplying, setApplying] = useState(false);
   const [isForced, setForced] = useState(false);
-  const [previewCount, setPreviewCount] = useState(0);
   /** The error of a confirmation that exceeded the former preview of this request. */
   const [outdated, setOutdated] = useState<CallError>();
   const includesNewRecords = outdated?.info.metadata?.["reason"] === "growth";
-  const options = props.node === undefined ? {} : { node: props.node };
-  const send = async (
-    fields: { dryRun?: true; force?: true; confirmed?: object },
-  ) => {
-    const result = await (fields.dryRun ? call : callChange)<Result>(
-      method,
-      { ...request, ...fields },
-      options,
-    );
-    props.checkResult?.(result);
-    return result;
-  };
-  const requestKey = JSON.stringify(request);
+  const { preview, setPreview, previewAgain } = usePreview(props, { isForced });
   useEffect(() => dialog.current?.showModal(), []);
-  useEffect(() => {
-    // Discard the plan of the previous request, so that the user cannot confirm
-    // this request based on it.
-    setPreview({ kind: "loading" });
-    if (request === undefined) return;
-    let isStale = false;
-    const timer = setTimeout(async () => {
-      const preview = await toPreview(send({ dryRun: true }), props);
-      if (!isStale) setPreview(preview);
-    }, DEBOUNCE_MS);
-    return () => {
-      isStale = true;
-      clearTimeout(timer);
-    };
-  }, [requestKey, previewCount]);
-  useEffect(() => setOutdated(undefined), [requestKey]);
+  useEffect(() => setOutdated(undefined), [JSON.stringify(request)]);
   const previewed = preview.kind === "done" ? preview.result : {};
   const { plan, scope = plan?.scope } = previewed;
-  useEffect(() => {
-    if (!plan?.refusal || isForced) return;
-    let isStale = false;
-    const timer = setTimeout(async () => {
-      const preview = await toPreview(send({ dryRun: true }), props);
-      if (!isStale) setPreview(preview);
-    }, REFRESH_MS);
-    return () => {
-      isStale = true;
-      clearTimeout(timer);
-    };
-  }, [preview, isForced]);
   const handleSubmit = async (event: Event) => {
     event.preventDefault();
     setApplying(true);
     try {
-      const result = await send({
+      const result = await send(props, {
         ...isForced && { force: true },
         ...scope && { confirmed: { ...scope, includesNewRecords } },
       });
@@ -156,8 +114,7 @@ export function ChangeDialog(props: Props) {
     } catch (error) {
       if (isPlanChanged(error)) {
         setOutdated(error);
-        setPreview({ kind: "loading" });
-        setPreviewCount(previewCount + 1);
+        previewAgain();
       } else setPreview({ kind: "failed", message: errorMessage(error) });
     }
     setApplying(false);
@@ -187,8 +144,7 @@ export function ChangeDialog(props: Props) {
             onClick=${() => dialog.current?.close()}>
             Cancel</button>
           ${preview.kind === "failed" && html`
-            <button type="button" onClick=${() =>
-              setPreviewCount(previewCount + 1)}>
+            <button type="button" onClick=${previewAgain}>
               Preview again</button>
           `}
           <button class=${props.isHarmless ? "main" : "danger"}
@@ -198,6 +154,55 @@ export function ChangeDialog(props: Props) {
       </form>
     </dialog>
   `;
+}
+
+/** Runs the dry run of a request, and repeats it while its plan is rejected and not forced. */
+function usePreview(
+  props: Props,
+  { isForced }: { readonly isForced: boolean },
+) {
+  const [preview, setPreview] = useState<Preview>({ kind: "loading" });
+  const [previewCount, setPreviewCount] = useState(0);
+  const schedule = (delayMs: number): () => void => {
+    let isStale = false;
+    const timer = setTimeout(async () => {
+      const preview = await toPreview(send(props, { dryRun: true }), props);
+      if (!isStale) setPreview(preview);
+    }, delayMs);
+    return () => {
+      isStale = true;
+      clearTimeout(timer);
+    };
+  };
+  useEffect(() => {
+    // Discard the plan of the previous request, so that the user cannot confirm
+    // this request based on it.
+    setPreview({ kind: "loading" });
+    return props.request && schedule(DEBOUNCE_MS);
+  }, [JSON.stringify(props.request), previewCount]);
+  useEffect(() => {
+    const isRejected = preview.kind === "done" && preview.result.plan?.refusal;
+    return isRejected && !isForced ? schedule(REFRESH_MS) : undefined;
+  }, [preview, isForced]);
+  const previewAgain = (): void => {
+    setPreview({ kind: "loading" });
+    setPreviewCount(previewCount + 1);
+  };
+  return { preview, setPreview, previewAgain };
+}
+
+/** Sends the request of a change with additional fields. */
+async function send(
+  { method, request, node, checkResult }: Props,
+  fields: { dryRun?: true; force?: true; confirmed?: object },
+): Promise<Result> {
+  const result = await (fields.dryRun ? call : callChange)<Result>(
+    method,
+    { ...request, ...fields },
+    node === undefined ? {} : { node },
+  );
+  checkResult?.(result);
+  return result;
 }
 
 function isPlanChanged(error: unknown): error is CallError {

@@ -58,35 +58,21 @@ export function JobDialog(props: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const result = useRef<ActionResult | undefined>(undefined);
   const isWholeTab = typeof target === "string";
-  // The dialog keeps the queue that it was opened for. A job that was found by its ID may
-  // be in another partition.
-  const [queue] = useState(
-    isWholeTab || target.log === ""
-      ? props.queue
-      : { ...props.queue, log: target.log },
-  );
+  const [failure, setFailure] = useState("");
+  const showFailure = (error: unknown) => setFailure(errorMessage(error));
+  const { queue, logId, selection } = useTarget(props, showFailure);
   const locate = usePartitions([queue.log]);
+  const { topic } = locate(queue.log);
   const state = isWholeTab ? target : formatJobState(target);
-  const [selection, setSelection] = useState<JobSelection | undefined>(
-    isWholeTab ? undefined : toJobSelection(target),
-  );
   const [drop, setDrop] = useState(false);
   /** The corrected value, or undefined if the job keeps its value. */
   const [draft, setDraft] = useState<Draft>();
   const [otherQueues, setOtherQueues] = useState<readonly string[]>([]);
-  const [failure, setFailure] = useState("");
   const [isBusy, setBusy] = useState(false);
-  /** The ID of the log to which the selected offsets refer. */
-  const [logId, setLogId] = useState<number>();
   useEffect(() => {
     dialog.current?.showModal();
-    getLogId(queue).then(setLogId, showFailure);
     if (props.isCorrection) startCorrection();
-    if (!isWholeTab) return;
-    selectAllJobs(queue, target)
-      .then(setSelection, (error) => setFailure(errorMessage(error)));
   }, []);
-  const showFailure = (error: unknown) => setFailure(errorMessage(error));
   const startCorrection = () =>
     loadDraft(queue, target as Job).then(setDraft, showFailure);
   const retriesDead = action === "retry" && state === "dead";
@@ -133,20 +119,16 @@ export function JobDialog(props: Props) {
     setBusy(false);
   };
   return html`
-    <dialog ref=${dialog} aria-labelledby="job-title" ...${keepOpenWhile(
-      isBusy,
-    )}
+    <dialog ref=${dialog} aria-labelledby="job-title"
+      ...${keepOpenWhile(isBusy)}
       onClose=${() => onClose(result.current)}>
       <form onSubmit=${handleSubmit}>
         <h2 id="job-title">${props.isCorrection
           ? "Correct"
           : label} ${subject}${place}</h2>
-        <p class="quiet">In the queue ${formatQueueTitle(
-          locate(queue.log).topic,
-          queue.name,
-        )}</p>
+        <p class="quiet">In the queue ${formatQueueTitle(topic, queue.name)}</p>
         <p>${effect}</p>
-        ${renderOtherQueues(locate(queue.log).topic, otherQueues)}
+        ${renderOtherQueues(topic, otherQueues)}
         ${retriesDead && !isWholeTab && !props.isCorrection && !draft && html`
           <p><button type="button" onClick=${startCorrection}>
             Correct the value</button></p>
@@ -168,6 +150,28 @@ export function JobDialog(props: Props) {
       </form>
     </dialog>
   `;
+}
+
+/** Returns the queue and the jobs that a dialog was opened for. They do not follow the page. */
+function useTarget(props: Props, onFailure: (error: unknown) => void) {
+  const { target } = props;
+  const isWholeTab = typeof target === "string";
+  // A job that was found by its ID may be in another partition.
+  const [queue] = useState(
+    isWholeTab || target.log === ""
+      ? props.queue
+      : { ...props.queue, log: target.log },
+  );
+  const [selection, setSelection] = useState<JobSelection | undefined>(
+    isWholeTab ? undefined : toJobSelection(target),
+  );
+  /** The ID of the log to which the selected offsets refer. */
+  const [logId, setLogId] = useState<number>();
+  useEffect(() => {
+    getLogId(queue).then(setLogId, onFailure);
+    if (isWholeTab) selectAllJobs(queue, target).then(setSelection, onFailure);
+  }, []);
+  return { queue, logId, selection };
 }
 
 /** Renders a warning if other queues of the topic would also run a retried job. */

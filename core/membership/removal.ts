@@ -147,8 +147,8 @@ export function planRemoval(
 }
 
 /**
- * Returns the plan for temporarily stopping a member. The plan is never
- * rejected.
+ * Returns the plan for temporarily stopping a member. See also
+ * {@link rejectUnsafeStop}.
  */
 export function planStop(
   configuration: Configuration,
@@ -169,6 +169,50 @@ export function planStop(
     voters: { before, after },
     remarks,
   };
+}
+
+/**
+ * Rejects the plan of a stop after which writes would fail. Other drained voters count as
+ * stopped. A sole voter may stop, because no other node could keep the cluster available.
+ */
+export function rejectUnsafeStop(
+  plan: VoterPlan,
+  { stoppedId, drainedIds }: {
+    readonly stoppedId: NodeId;
+    readonly drainedIds: ReadonlySet<NodeId>;
+  },
+): VoterPlan {
+  const { before, after } = plan.voters;
+  const others = after.voters.filter(({ id }) => id !== stoppedId);
+  const isVoter = others.length < after.voters.length;
+  if (!isVoter || others.length === 0) return plan;
+  const reject = (explanation: string, remedy: string): VoterPlan => ({
+    ...plan,
+    rejection: { reason: "would_cost_quorum", explanation, remedy },
+  });
+  if (after.reachable < after.quorum) {
+    return reject(
+      `without it, ${describeNoQuorum(after)}`,
+      others.length < after.quorum
+        ? "add a node first, or stop it without a drain and expect an outage"
+        : "start the other nodes first",
+    );
+  }
+  // If full disks already stop the writes, a restart may be the remedy.
+  if (hasQuorum(before) && !hasQuorum(after)) {
+    return reject(
+      "without it, too few voters have space on their disks",
+      "free space on the other nodes first",
+    );
+  }
+  const drained = others.filter(({ id }) => drainedIds.has(id));
+  if (after.reachable - drained.length >= after.quorum) return plan;
+  return reject(
+    `the majority would depend on ${
+      drained.map(({ name }) => name).join(" and ")
+    }, which may stop too`,
+    "restart the drained nodes first, or end their drain",
+  );
 }
 
 /** Returns a warning if a member may have records that a forced election has lost. */

@@ -48,7 +48,12 @@ import { describeExpiry } from "./certificate_expiries.ts";
 import type { Host } from "./host.ts";
 import type { NodeParts } from "./assemble_node.ts";
 import type { Plan } from "../../core/cluster/retention/plan.ts";
-import type { RemovalPlan, VoterPlan } from "../../core/membership/removal.ts";
+import {
+  rejectUnsafeStop,
+  type RemovalPlan,
+  type VoterPlan,
+} from "../../core/membership/removal.ts";
+import { findDrainedNodes } from "./unfit_leader.ts";
 import { describeMissingQuorum } from "../../core/cluster/voter_set.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
 import {
@@ -355,8 +360,12 @@ export class AgentNode implements Node, LeaderFinder {
   }
 
   planStop(): Plan {
+    const stoppedId = this.#replica.nodeId;
     const plan = planNodeStop(this.#replica, this.#liveness);
-    return this.#discountUnfitVoters(plan, this.#replica.nodeId);
+    return rejectUnsafeStop(this.#discountUnfitVoters(plan, stoppedId), {
+      stoppedId,
+      drainedIds: findDrainedNodes(this.#options.gossip.members()),
+    });
   }
 
   #discountUnfitVoters<T extends VoterPlan>(plan: T, goneId: string): T {

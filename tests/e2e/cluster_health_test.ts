@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
+import { clusterClient } from "./support/cluster_client.ts";
 import { Load } from "./support/load.ts";
 import { until, Workspace } from "./support/process.ts";
 
@@ -124,14 +125,14 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
         const transfer = await runOnLeader(`transfer-leader --to ${stopped}`);
         assert.equal(transfer.code, 1);
         assert.match(transfer.stderr, /: it is down/);
-        const dryRun = await runOnLeader("drain --dry-run");
-        assert.match(
-          dryRun.stdout,
-          /^would drain node .*would end the majority/s,
-        );
-        const { code, stdout } = await runOnLeader("drain");
-        assert.equal(code, 0);
-        assert.match(stdout, /is drained\nWARNING: .* would end the majority/);
+        for (const line of ["drain --dry-run", "drain", "drain --force"]) {
+          const { code, stderr } = await runOnLeader(line);
+          assert.equal(code, 1, line);
+          assert.match(stderr, /only 1 of 3 voters can be reached/);
+        }
+        await using client = clusterClient(cluster, { names: [leader] });
+        await assert.rejects(client.drain(), { code: "invalid_argument" });
+        assert.deepEqual((await client.status()).failedChecks, []);
       },
     );
   });

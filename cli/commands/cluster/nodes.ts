@@ -4,8 +4,8 @@
  */
 import { TAG_DISK } from "../../../net/agent/unfit_leader.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import type { Plan } from "../../../net/client/mod.ts";
-import type { AnyCommand } from "../../options/commander.ts";
+import type { Mode, Plan } from "../../../net/client/mod.ts";
+import { type AnyCommand, Option } from "../../options/commander.ts";
 import {
   type ClusterSnapshot,
   findReachableNode,
@@ -15,6 +15,7 @@ import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
   type ClientOptions,
+  commandLineOnly,
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
@@ -26,6 +27,7 @@ import {
   printPlan,
   readMode,
   runPlan,
+  throwIfRefused,
 } from "../../shared/plan.ts";
 import { isDrained } from "../../shared/node_problems.ts";
 import { logOption, topicOption } from "../../shared/topic_option.ts";
@@ -39,6 +41,7 @@ import {
   describeAbsentVoters,
   describeOvercount,
   describeRestartRisks,
+  describeSilentMajority,
   describeUnfitLeader,
   describeUnfitSuccessors,
 } from "./successors.ts";
@@ -101,7 +104,7 @@ export function transferLeaderCommand(): AnyCommand {
 /**
  * Creates the `proglog cluster drain` command, which prepares an agent for a short
  * downtime. The agent gives up leadership and fails its readiness check, so that
- * load balancers stop sending it requests.
+ * load balancers stop sending it requests. It refuses if the stop would endanger the majority.
  */
 export function drainCommand(): AnyCommand {
   const command = defineCommand("drain", {
@@ -113,6 +116,12 @@ export function drainCommand(): AnyCommand {
   }).argument("[node]", "name or ID of the node (default: the node at --addr)");
   return addDryRunOption(addClientOptions(command))
     .option("--end", "end the drain and return the node to service", false)
+    .addOption(commandLineOnly(
+      new Option(
+        "--force",
+        "drain even if this machine cannot reach the other voters; the node still checks the majority",
+      ).conflicts("end"),
+    ))
     .action(async (node, _, cmd) => {
       const options = await selectNode(readClientOptions(cmd), node);
       if (options.addrs.length > 1) {
@@ -121,40 +130,56 @@ export function drainCommand(): AnyCommand {
           "Cannot drain: --addr or the context lists several nodes; name one, as in `proglog cluster drain NODE`",
         );
       }
-      const end = cmd.opts().end;
+      const { end, force = false } = cmd.opts();
       const mode = readMode(cmd);
-      const wasDrained = end ? await readIsDrained(options) : undefined;
-      const { nodeName, leadsStill: isStillLeader, plan } = await withClient(
-        options,
-        (client) => client.drain({ end, mode }),
-      );
-      const shouldApply = mode === "do";
-      const warnings = end ? [] : await checkStop(options, plan, nodeName);
-      const extraFields = {
-        node: nodeName,
-        drained: shouldApply && !end,
-        leads: isStillLeader,
-        warnings,
-      };
-      if (options.json) return printPlan(plan, { ...options, extraFields });
-      if (end) {
-        return printEscaped(
-          formatDrainEnd({ nodeName, wasDrained, shouldApply }),
-        );
-      }
-      const lines = shouldApply
-        ? [`${nodeName} is drained`]
-        : formatDrainPlan(plan, nodeName);
-      for (const line of lines) printEscaped(line);
-      for (const warning of warnings) printEscaped(`WARNING: ${warning}`);
-      if (!shouldApply) return;
-      for (const remark of plan.remarks) printNotice(remark);
-      if (isStillLeader) {
-        printNotice(
-          "no other node can take over as leader: stopping this one interrupts writes",
-        );
-      }
+      if (end) await endDrain(options, mode);
+      else await beginDrain(options, { mode, force });
     });
+}
+
+async function beginDrain(
+  options: ClientOptions,
+  { mode, force }: { readonly mode: Mode; readonly force: boolean },
+): Promise<void> {
+  const drain = (mode: Mode) =>
+    withClient(options, (client) => client.drain({ mode }));
+  const { nodeName, plan: preview } = await drain("dry_run");
+  const { plan, warnings } = await checkStop(options, preview, {
+    nodeName,
+    force,
+  });
+  const drained = mode === "do" && plan.refusal === undefined;
+  const leads = drained && (await drain("do")).leadsStill;
+  if (options.json) {
+    const extraFields = { node: nodeName, drained, leads, warnings };
+    return printPlan(plan, { ...options, extraFields });
+  }
+  const lines = drained
+    ? [`${nodeName} is drained`]
+    : formatDrainPlan(plan, nodeName);
+  for (const line of lines) printEscaped(line);
+  for (const warning of warnings) printEscaped(`WARNING: ${warning}`);
+  if (!drained) return throwIfRefused(plan);
+  for (const remark of plan.remarks) printNotice(remark);
+  if (leads) {
+    printNotice(
+      "no other node can take over as leader: stopping this one interrupts writes",
+    );
+  }
+}
+
+async function endDrain(options: ClientOptions, mode: Mode): Promise<void> {
+  const wasDrained = await readIsDrained(options);
+  const { nodeName, leadsStill: leads, plan } = await withClient(
+    options,
+    (client) => client.drain({ end: true, mode }),
+  );
+  if (options.json) {
+    const extraFields = { node: nodeName, drained: false, leads, warnings: [] };
+    return printPlan(plan, { ...options, extraFields });
+  }
+  const shouldApply = mode === "do";
+  printEscaped(formatDrainEnd({ nodeName, wasDrained, shouldApply }));
 }
 
 /** Reports whether a node is drained. It resolves to undefined if the user may not see that. */
@@ -184,36 +209,29 @@ function formatDrainEnd(
 }
 
 /**
- * Checks the stop of a node. It resolves to the warnings about the majority, and prints
- * those about single nodes.
+ * Compares the plan of a stop with the responses of the other nodes, and prints the risks
+ * of single nodes. Resolves to the plan, which is refused if too few voters respond, and to
+ * the warnings about its count of voters.
  */
 async function checkStop(
   options: ClientOptions,
   plan: Plan,
-  drained: string,
-): Promise<string[]> {
-  const overcount = await warnOfStop(options, plan, drained);
-  const warning = describeMajorityLoss(plan, drained) ?? overcount;
-  return warning === undefined ? [] : [warning];
-}
-
-/**
- * Prints a warning for each risk of stopping a node, if the cluster responds in time.
- * Resolves to the result of `describeOvercount`.
- */
-async function warnOfStop(
-  options: ClientOptions,
-  plan: Plan,
-  drained: string,
-): Promise<string | undefined> {
+  { nodeName, force }: { readonly nodeName: string; readonly force: boolean },
+): Promise<{ plan: Plan; warnings: string[] }> {
   const snapshot = await tryTakeSnapshot(options);
-  if (snapshot === undefined) return undefined;
+  if (snapshot === undefined) return { plan, warnings: [] };
   printRisks([
-    ...describeRestartRisks(snapshot, drained),
-    ...describeAbsentVoters(snapshot, drained),
-    ...describeUnfitSuccessors(snapshot, drained, Date.now()),
+    ...describeRestartRisks(snapshot, nodeName),
+    ...describeAbsentVoters(snapshot, nodeName),
+    ...describeUnfitSuccessors(snapshot, nodeName, Date.now()),
   ]);
-  return describeOvercount(snapshot, plan, drained);
+  const overcount = describeOvercount(snapshot, plan, nodeName);
+  const warnings = overcount === undefined ? [] : [overcount];
+  const why = describeSilentMajority(snapshot, plan, nodeName);
+  if (why === undefined || force || plan.refusal) return { plan, warnings };
+  const wayOut = "start the other nodes first";
+  const refusal = { why, wayOut, canBeForced: true };
+  return { plan: { ...plan, refusal }, warnings };
 }
 
 function printRisks(risks: readonly string[]): void {
@@ -252,21 +270,6 @@ function formatDrainPlan(plan: Plan, nodeName: string): string[] {
   const change =
     `drain node ${nodeName}, which keeps running; if you then stop it:`;
   return formatPlan({ ...plan, change });
-}
-
-/** Returns a warning if the other voters would have no majority without the node. */
-function describeMajorityLoss(
-  { voters }: Plan,
-  nodeName: string,
-): string | undefined {
-  if (voters === undefined) return undefined;
-  const { voters: names, reachable, quorum } = voters.after;
-  // A sole voter has no other node to wait for.
-  if (reachable >= quorum || names.length === 1) return undefined;
-  const remedy = quorum < names.length
-    ? "Start the other nodes first"
-    : "Add a node first, or expect an outage";
-  return `stopping ${nodeName} now would end the majority, and all writes would fail. ${remedy}`;
 }
 
 /** Returns options that connect only to the named node, or `options` without a name. */

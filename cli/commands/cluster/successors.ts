@@ -102,15 +102,13 @@ export function describeAbsentVoters(
  * They may have just failed, or only this machine may be unable to reach them.
  */
 export function describeOvercount(
-  { nodes }: ClusterSnapshot,
+  snapshot: ClusterSnapshot,
   { voters }: Pick<Plan, "voters">,
   gone: string,
 ): string | undefined {
   if (voters === undefined) return undefined;
   const { before: { voters: names, reachable }, after } = voters;
-  const silent = nodes
-    .filter(({ name, status }) => status === undefined && names.includes(name))
-    .map(({ name }) => name);
+  const silent = listSilent(snapshot, names);
   const respondingCount = names.length - silent.length;
   if (respondingCount >= reachable) return undefined;
   const remaining = after.voters
@@ -122,4 +120,32 @@ export function describeOvercount(
   return `${
     silent.join(" and ")
   } did not respond, but the cluster has not reported that yet. The count of reachable voters may be too high${risk}`;
+}
+
+/**
+ * Returns the reason not to stop a voter if too few of the others have responded. The
+ * agents need some seconds to detect a failure, so their plan may still allow the stop.
+ */
+export function describeSilentMajority(
+  snapshot: ClusterSnapshot,
+  { voters }: Pick<Plan, "voters">,
+  stopped: string,
+): string | undefined {
+  if (!voters?.after.voters.includes(stopped)) return undefined;
+  const others = voters.after.voters.filter((name) => name !== stopped);
+  const silent = listSilent(snapshot, others);
+  const hasMajority = others.length - silent.length >= voters.after.quorum;
+  if (silent.length === 0 || hasMajority) return undefined;
+  return `${
+    silent.join(" and ")
+  } did not respond, so the other voters may have no majority`;
+}
+
+function listSilent(
+  { nodes }: ClusterSnapshot,
+  names: readonly string[],
+): string[] {
+  return nodes
+    .filter(({ name, status }) => status === undefined && names.includes(name))
+    .map(({ name }) => name);
 }

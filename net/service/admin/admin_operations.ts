@@ -3,6 +3,7 @@
  * "describe" on the cluster, and the rest "admin". They are exempt from rate limits so that
  * they work under overload.
  */
+import { throwIfRejected } from "../../../core/cluster/retention/plan.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
@@ -167,7 +168,8 @@ function featureLevelOperations(
 /**
  * Starts or ends draining, which prepares this node for a temporary stop. The
  * response field `leadsStill`, named by admin.proto, is true if no other node
- * could take over leadership.
+ * could take over leadership. Throws `invalid_argument` if the stop would
+ * endanger the majority.
  */
 async function drain(
   node: Node,
@@ -175,13 +177,15 @@ async function drain(
   { end, dryRun }: Plain<api.DrainRequest>,
 ): Promise<Fields<api.DrainResponse>> {
   const { nodeName } = await agent.status();
-  // The plan describes the stop that the operator has yet to perform.
-  const plan = planReport(node.planStop(), { dryRun: true });
   if (end) {
     if (!dryRun) await agent.drain?.end();
     return { nodeName };
   }
+  // The plan describes the stop that the operator has yet to perform.
+  const stop = node.planStop();
+  const plan = planReport(stop, { dryRun: true });
   if (dryRun) return { nodeName, plan };
+  throwIfRejected(stop);
   return { nodeName, plan, leadsStill: await agent.drain?.begin() ?? false };
 }
 

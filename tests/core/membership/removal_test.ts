@@ -4,6 +4,7 @@ import {
   findRemovalTarget,
   planRemoval,
   planStop,
+  rejectUnsafeStop,
 } from "../../../core/membership/removal.ts";
 import { formatRejection } from "../../../core/cluster/retention/plan.ts";
 import type { LeaderView } from "../../../core/cluster/voter_set.ts";
@@ -172,6 +173,35 @@ Deno.test("planStop() reports the remaining voters and whether writes stop", () 
     -1,
     "writes stop while b is down: only 1 of 3 voters can be reached and 2 are needed",
   ]);
+});
+
+Deno.test("rejectUnsafeStop() rejects a stop that endangers the majority", () => {
+  const rows = [
+    { voters: "a", isRejected: false },
+    { voters: "a b", isRejected: true },
+    { voters: "a b c", isRejected: false },
+    { voters: "a b C", isRejected: true },
+    { voters: "a b c", drained: "a", isRejected: false },
+    { voters: "a b c", drained: "b", isRejected: true },
+    { voters: "a b c d E", isRejected: false },
+    { voters: "a b c d e", drained: "b", isRejected: false },
+    { voters: "a b c d E", drained: "b", isRejected: true },
+    { voters: "a B C", stopped: member("l", "learner"), isRejected: false },
+  ];
+  for (const row of rows) {
+    const { voters, drained, stopped = member("a"), isRejected } = row;
+    const plan = planStop(
+      leader(voters).configuration,
+      stopped,
+      (id) => voters.includes(id.slice(3)),
+    );
+    const { rejection } = rejectUnsafeStop(plan, {
+      stoppedId: stopped.id,
+      drainedIds: new Set(drained ? [`id-${drained}`] : []),
+    });
+    const expected = isRejected ? "would_cost_quorum" : undefined;
+    assert.equal(rejection?.reason, expected, JSON.stringify(row));
+  }
 });
 
 Deno.test("findRemovalTarget() accepts an ID or a name, and reports an ambiguous name", () => {

@@ -99,7 +99,7 @@ Deno.test("drain warns of a certificate file that the agent could not use after 
     await until("the warning", async () => warning.test(await drain()));
   }));
 
-Deno.test("drain, remove and leave warn that their plan counts a voter that does not respond", () =>
+Deno.test("drain refuses, and remove and leave warn, if their plan counts a voter that does not respond", () =>
   Workspace.use(async (workspace) => {
     // The leader counts a silent voter for an election timeout.
     const flags = ["--insecure", "--election-timeout", "5s"];
@@ -117,19 +117,26 @@ Deno.test("drain, remove and leave warn that their plan counts a voter that does
         "three voters",
         async () => /^healthy: 3 of 3/.test((await run("status --check")).out),
       );
-    const runWhileSilent = async (line: string): Promise<string> => {
+    const runWhileSilent = async (
+      line: string,
+      expectedCode = 0,
+    ): Promise<string> => {
       await waitForVoters();
       c.kill("SIGSTOP");
       const { code, out, err } = await run(line)
         .finally(() => c.kill("SIGCONT"));
-      assert.equal(code, 0, err);
+      assert.equal(code, expectedCode, err);
       return out;
     };
     const drain = "cluster drain --dry-run --json";
     await waitForVoters();
     assert.deepEqual(JSON.parse((await run(drain)).out).warnings, []);
+    assert.partialDeepStrictEqual(
+      JSON.parse(await runWhileSilent("cluster drain --json", 1)),
+      { drained: false, refusal: { can_be_forced: true } },
+    );
     assert.match(
-      JSON.parse(await runWhileSilent(drain)).warnings[0],
+      JSON.parse(await runWhileSilent(`${drain} --force`)).warnings[0],
       /^c did not respond, .* stopping a may end the majority$/,
     );
     for (const verb of ["remove b --force", "leave"]) {

@@ -71,7 +71,7 @@ Deno.test("health, doctor and the metrics announce the tokens and certificates t
     ]);
 
     await run("users token create shop");
-    await run("certs revoke shop");
+    await run("certs revoke shop --yes");
     assert.doesNotMatch(await run("health"), /shop/);
     assert.equal((await readSeries()).length, 1);
   }));

@@ -221,7 +221,7 @@ Deno.test("retry() rejects a dead job whose letter was discarded", async () => {
   await assert.rejects(settle(queue.waitFor("a")), { code: "conflict" });
   await settle(worker.close());
   const selection = { log: "mail", queue: "workers", offsets: [0] };
-  await settle(client.queues.discardJobs(selection));
+  await settle(client.queues.discardJobs({ ...selection, state: "dead" }));
   await assert.rejects(settle(queue.retry("a")), {
     code: "conflict",
     message: /it is already resolved/,
@@ -540,7 +540,9 @@ Deno.test("a job that is retried between two resets keeps its last ending", asyn
   await settle(queue.addBulk(ids.map((id) => ({ id, data: id }))));
   await run((job) => job.dead("first"));
   await reset();
-  await settle(client.queues.discardJobs({ ...name, offsets: [0] }));
+  await settle(
+    client.queues.discardJobs({ ...name, offsets: [0], state: "dead" }),
+  );
   for (const id of ids.slice(1)) await settle(queue.retry(id));
   await run((job) => {
     if (job.data === "dead") return job.dead("second");
@@ -741,7 +743,9 @@ for (const resetCount of [1, 2]) {
     await settle(worker.close());
     if (resetCount === 2) await settle(client.cursors.reset(cursor));
     await settle(client.queues.retryJobs({ ...name, offsets: [0, 1] }));
-    await settle(client.queues.discardJobs({ ...name, offsets: [2] }));
+    await settle(
+      client.queues.discardJobs({ ...name, offsets: [2], state: "dead" }),
+    );
     const describe = async (selector) => {
       const job = await settle(client.queues.job({ ...name, ...selector }));
       return `${job.isCanceled ? "canceled" : job.state}: ${job.reason}`;

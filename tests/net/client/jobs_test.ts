@@ -171,12 +171,18 @@ Deno.test("retryJobs() runs a job in any unfinished state once more", () =>
     assert.equal((await readValues(client)).length, 6);
   }));
 
-Deno.test("discardJobs() turns open jobs into dead letters or drops them, and resolves dead jobs", () =>
+Deno.test("discardJobs() turns open jobs into dead letters or drops them, and resolves only jobs that are selected as dead", () =>
   withJobsLog(async ({ client }) => {
     const { worker, running } = await fillQueue(client);
     const reason = "cancelled";
     await client.queues.discardJobs({ ...MAIL, offsets: [1, 2, 3, 3], reason });
     await client.queues.discardJobs({ ...MAIL, offsets: [4, 5], drop: true });
+    const repeated = await client.queues.discardJobs({
+      ...MAIL,
+      offsets: [1, 2],
+    });
+    assert.deepEqual([repeated.changed, repeated.skipped.length], [[], 2]);
+    await client.queues.discardJobs({ ...MAIL, offsets: [1], state: "dead" });
     assert.deepEqual(await worker.settle(running, "RETRY"), [3]);
     await until("no job is open", async () => (await worker.info()).open === 0);
     const states = [1, 2, 3, 4, 5].map((offset) => getState(client, offset));

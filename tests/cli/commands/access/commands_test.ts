@@ -156,7 +156,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     await expect("consume --as nobody", /users cert add/, FAILS);
     await expect("certs register nobody", /added: certificate/);
     await expect("consume --as nobody", /^x/);
-    await expect("certs revoke $D/nobody-client.pem", /certificate/);
+    await expect("certs revoke $D/nobody-client.pem --yes", /certificate/);
     await expect("consume --as nobody", /revoked/, FAILS);
     await expect("certs revoke $D/peer.pem", /rotate-ca/, FAILS);
     await expect("certs revoke root", /force/, FAILS);
@@ -176,12 +176,12 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     await issue("first.pem");
     await issue("second.pem");
     await expect("certs revoke app", /--key-id: \w{64}, \w{64}/, FAILS);
-    await expect("certs revoke $D/first.pem", /removed/);
-    await expect("certs revoke app", /^removed: certificate/);
+    await expect("certs revoke $D/first.pem --yes", /removed/);
+    await expect("certs revoke app --yes", /^removed: certificate/);
     await expect("certs revoke app", /^(unchanged: .*revoked\n){2}/);
     await issue("third.pem");
     await issue();
-    await expect("certs revoke app", /^(removed: .*\n){2}/);
+    await expect("certs revoke app --yes", /^(removed: .*\n){2}/);
   },
 
   async "describe on the cluster allows the commands that read its status"(

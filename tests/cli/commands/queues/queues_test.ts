@@ -62,7 +62,7 @@ Deno.test("queues retry and discard print a plan, and fail for a job that they s
     const { worker } = await fillQueue(client);
     assert.equal(
       (await run("queues discard jobs 3 --dry-run")).out,
-      "would discard job 3 of queue mail of topic jobs\n1 running job: aborted and marked as dead\ndead jobs are reported until you retry them, or discard them again to resolve them\n",
+      "would discard job 3 of queue mail of topic jobs\n1 running job: aborted and marked as dead\ndead jobs are reported until you retry them, or resolve them with --dead\n",
     );
     assert.equal((await worker.info()).running, 1);
     const retried = await run("queues retry jobs 0 1");
@@ -154,7 +154,7 @@ Deno.test("health and doctor report dead letters, and health still succeeds", ()
     );
     assert.match(doctor.out, /^!! {2}queue mail of topic jobs: 1 dead job$/m);
     assert.equal(doctor.code, 3);
-    await client.queues.discardJobs({ ...MAIL, offsets: [1] });
+    await client.queues.discardJobs({ ...MAIL, offsets: [1], state: "dead" });
     assert.deepEqual(JSON.parse((await run("health --json")).out).queues, []);
   }));
 

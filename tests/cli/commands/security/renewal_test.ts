@@ -19,7 +19,7 @@ async function prepare({ expect }: SecureCluster): Promise<void> {
   const [keyId] = /[0-9a-f]{64}/.exec(
     await expect("users show nobody", /certificate/),
   );
-  await expect(`certs revoke nobody --key-id ${keyId}`, /removed/);
+  await expect(`certs revoke nobody --key-id ${keyId} --yes`, /removed/);
 }
 
 async function checkAccess({ expect }: SecureCluster): Promise<void> {

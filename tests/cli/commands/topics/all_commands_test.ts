@@ -48,7 +48,7 @@ const jobs = (line: string, output: RegExp): Row[] => [
   ),
   whole(`queues ${line.replace("$T", "--topic $T --partition 0")}`, output),
 ];
-const COMPACT = { before: "topics set $T --compact" };
+const COMPACT = { before: "topics set $T --compact --yes" };
 const BACKUP = { before: "backup $D/$T.backup --log $T" };
 
 /** The rows of each command. */
@@ -72,7 +72,7 @@ const TABLE: Record<string, readonly Row[]> = {
     partial(
       "trim --log $T --before 1 --dry-run",
       /delete 1 record/,
-      "topics trim $T --yes",
+      "topics trim $T",
     ),
     whole("trim --topic $T --before 1ms --dry-run", /delete 3 records/),
   ],
@@ -113,7 +113,7 @@ const TABLE: Record<string, readonly Row[]> = {
     ),
     before: "queues discard --topic $T --all ready --yes",
   }],
-  "queues discard --yes": [...jobs("discard $T 0", /discarded job 0/), {
+  "queues discard": [...jobs("discard $T 0 --yes", /discarded job 0/), {
     ...whole("queues discard --topic $T 0", /choose one with --partition/),
     code: 1,
   }],
@@ -134,10 +134,10 @@ const TABLE: Record<string, readonly Row[]> = {
   "topics set": [
     whole("topics set $T --retention-age 1ms --dry-run", /delete 3 records/),
   ],
-  "topics grow --yes": [
-    whole("topics grow $T --partitions 4", /to 4 partitions/),
+  "topics grow": [
+    whole("topics grow $T --partitions 4 --yes", /to 4 partitions/),
   ],
-  "topics delete --yes": [whole("topics delete $T", /deleted 3 records/)],
+  "topics delete": [whole("topics delete $T --yes", /deleted 3 records/)],
   "topics rename": [{
     ...whole("topics rename $T new", /proglog copy --topic/),
     code: 1,

@@ -55,7 +55,7 @@ Deno.test("listings and doctor show hidden space, and the printed remedy erases 
   const [{ observation, remedy }] = await check(0n);
   assert.match(observation, /topic mail has 1\.5 MB of hidden space/);
   assert.ok(isOnDisk(cluster.directory, "secret"));
-  await run(/`proglog (.*)`/.exec(remedy)[1]);
+  await run(`${/`proglog (.*)`/.exec(remedy)[1]} --yes`);
   assert.equal((await queue.get(5)).result, undefined);
   assert.match(await run("cluster pack"), /results and errors .* remain/);
   // Packs are compressed, so their size shows that they hold no result.

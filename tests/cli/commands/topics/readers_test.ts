@@ -217,12 +217,14 @@ Deno.test("groups describe shows the end of a queue's partition", () =>
     await cluster.expect("groups describe mail", /^mail +0 +0 +4 +1 /m);
   }));
 
-Deno.test("groups reset and delete point out a queue that is listed under the name", () =>
+Deno.test("groups reset and delete refuse a name under which a queue is listed", () =>
   withSecureCluster(async ({ expect }) => {
     await expect("queues set mail", /mail/);
-    const notice = /not the queue .* add --kind queue/;
+    const notice = /--kind group or --kind queue --topic mail/;
     await expect("groups delete mail --yes", notice, { code: 1 });
-    await expect("groups reset mail --topic mail --to latest --yes", notice);
+    await expect("groups reset mail --topic mail --to latest --yes", notice, {
+      code: 1,
+    });
   }));
 
 Deno.test("groups calls a queue paused only if all its partitions are", () =>

@@ -468,13 +468,13 @@ function queueOperations(): Operation[] {
       (queue) => ({ ...queue, state: "JOB_STATE_READY" }),
     ),
     row(
-      rpc(method.discardJobs, { ...own, ...dead }),
+      rpc(method.discardJobs, { ...own, ...dead, state: "JOB_STATE_DEAD" }),
       CONSUME,
       "leader",
       DEAD,
     ),
     row(
-      rpc(method.discardJobs, { ...foreign, ...dead }),
+      rpc(method.discardJobs, { ...foreign, ...dead, state: "JOB_STATE_DEAD" }),
       allOf(CONSUME, overrides),
       "leader",
       { variant: "of another subject's dead jobs" },

@@ -58,7 +58,11 @@ for (const level of LEVELS) {
     withClient(async (client, fixture) => {
       await client.pinFeatureLevel(level);
       await addDeadJob(client, "discarded");
-      await client.queues.discardJobs({ ...QUEUE, ids: ["discarded"] });
+      await client.queues.discardJobs({
+        ...QUEUE,
+        ids: ["discarded"],
+        state: "dead",
+      });
       await addDeadJob(client, "a");
       await expireEntries(fixture);
       const queue = client.queue("jobs");
@@ -78,7 +82,7 @@ Deno.test("get() finds an old dead job after a reset of its queue", () =>
     await queue.open();
     await expireEntries(fixture);
     assert.equal((await queue.get("a"))?.state, "dead");
-    await client.queues.discardJobs({ ...QUEUE, ids: ["a"] });
+    await client.queues.discardJobs({ ...QUEUE, ids: ["a"], state: "dead" });
     assert.equal(await queue.get("a"), undefined);
   }));
 
@@ -300,7 +304,7 @@ Deno.test("a job that died while blocked in the store is retried at the end of i
 Deno.test("a plan counts the unresolved letters that it deletes", () =>
   withClient(async (client) => {
     for (const id of ["a", "b", "c"]) await addDeadJob(client, id);
-    await client.queues.discardJobs({ ...QUEUE, ids: ["b"] });
+    await client.queues.discardJobs({ ...QUEUE, ids: ["b"], state: "dead" });
     const log = "jobs.dead";
     const trim = (before) => client.trim({ log, before, mode: "dry_run" });
     assert.match(JSON.stringify(await trim(2)), /this deletes 1 dead job,/);
@@ -429,7 +433,7 @@ for (const kind of ["native", "share"]) {
       }
       await worker.close();
       assert.deepEqual(await count(), [6, 4]);
-      await client.queues.discardJobs({ ...QUEUE, ids: ["a"] });
+      await client.queues.discardJobs({ ...QUEUE, ids: ["a"], state: "dead" });
       assert.deepEqual(await count(), [6, 4]);
     }));
 }

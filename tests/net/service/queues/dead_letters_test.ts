@@ -257,7 +257,7 @@ Deno.test("requeue() skips dead letters that were retried or discarded, even aft
     const worker = new TestWorker(client);
     await worker.kill(4);
     await client.queues.retryJobs({ ...MAIL, offsets: [1] });
-    await client.queues.discardJobs({ ...MAIL, offsets: [2] });
+    await client.queues.discardJobs({ ...MAIL, offsets: [2], state: "dead" });
     assert.deepEqual(await deadOffsets(client), [0, 3]);
     assert.partialDeepStrictEqual(await worker.info(), {
       dead: 4,
@@ -294,7 +294,7 @@ Deno.test("the internal queue of resolved dead letters is hidden, and does not h
   withJobsLog(async ({ client }) => {
     await produce(client, ["a", "b"]);
     await new TestWorker(client).kill(2);
-    await client.queues.discardJobs({ ...MAIL, offsets: [1] });
+    await client.queues.discardJobs({ ...MAIL, offsets: [1], state: "dead" });
     const queues = await Array.fromAsync(client.queues.list());
     assert.deepEqual(queues.map(({ queue }) => queue), ["mail"]);
     const cursors = await Array.fromAsync(client.cursors.list());

@@ -164,7 +164,8 @@ Deno.test("retryJobs() skips a dead job that has been replaced", () =>
     assert.deepEqual(changed, []);
     assert.match(skipped[0].reason, /replaced/);
     assert.equal(
-      (await client.queues.discardJobs(selection)).changed.length,
+      (await client.queues.discardJobs({ ...selection, state: "dead" })).changed
+        .length,
       1,
     );
   }));

@@ -77,12 +77,20 @@ export interface LogChanges extends LogRetention, LogCompaction {
 const checkRetention: Check<number | "default"> = (value, name) =>
   value === "default" ? value : limit(value, name);
 
-const CHANGES_CHECKS = {
+/**
+ * Validators for the retention and the compaction of a log or a topic.
+ * @internal
+ */
+export const SETTING_CHECKS = {
   retentionBytes: optional(checkRetention),
   retentionMs: optional(checkRetention),
-  labels: optional(mapOf(text)),
   compact: optional(flag),
   ...mapClientDurations(() => optional(wholeNumber)),
+} satisfies Checks<LogRetention & LogCompaction>;
+
+const CHANGES_CHECKS = {
+  ...SETTING_CHECKS,
+  labels: optional(mapOf(text)),
 } satisfies Checks<LogChanges>;
 
 /** A `LogInfo`, which can be passed as the settings of another log. */

@@ -310,3 +310,4 @@ export type {
   Trimming,
 } from "./deprecated.ts";
 export type { LogSelector, WithTopic } from "./selectors.ts";
+export type { TopicSettings } from "./topic_settings.ts";

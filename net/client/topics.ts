@@ -7,7 +7,6 @@ import {
   flag,
   invalidArgumentError,
   listOf,
-  mapOf,
   nonEmptyText,
   optional,
   readOptions,
@@ -27,6 +26,11 @@ import {
 import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
 import type { LeaderCall } from "./unary.ts";
 import { checkArgumentCount } from "./arguments.ts";
+import {
+  toConfigChanges,
+  TOPIC_SETTING_CHECKS,
+  type TopicSettings,
+} from "./topic_settings.ts";
 
 /** The name, partition count and configuration of a topic. */
 export interface TopicDefinition {
@@ -89,18 +93,16 @@ export interface PartitionInfo {
 }
 
 /** The settings of a new topic. */
-export interface NewTopic {
+export interface NewTopic extends TopicSettings {
   /** The number of partitions, from 1 to 10,000. Defaults to 1. */
+  readonly partitions?: WholeNumber;
+  /** The same as `partitions`. */
   readonly partitionCount?: WholeNumber;
-  /** The configuration by Kafka's keys, such as `{ "cleanup.policy": "compact" }`. */
-  readonly configs?: Readonly<Record<string, string>>;
 }
 
-/** A change to the configuration of a topic. Omitted keys keep their value. */
-export interface TopicChanges {
-  /** The new values by Kafka's keys, such as `{ "retention.ms": "86400000" }`. */
-  readonly configs?: Readonly<Record<string, string>>;
-  /** The keys that return to their default values. */
+/** A change to the configuration of a topic. Omitted settings keep their value. */
+export interface TopicChanges extends TopicSettings {
+  /** Kafka's keys that return to their default values. */
   readonly unset?: readonly string[];
 }
 
@@ -113,12 +115,13 @@ export interface ChangedTopic {
 }
 
 const NEW_TOPIC_CHECKS = {
+  partitions: optional(checkPartitionCount),
   partitionCount: optional(checkPartitionCount),
-  configs: optional(mapOf(text)),
+  ...TOPIC_SETTING_CHECKS,
 } satisfies Checks<NewTopic>;
 
 const CHANGES_CHECKS = {
-  configs: optional(mapOf(text)),
+  ...TOPIC_SETTING_CHECKS,
   unset: optional(listOf(text)),
 } satisfies Checks<TopicChanges>;
 
@@ -176,7 +179,7 @@ export class Topics {
       "settings",
       "mode",
     ]);
-    const { partitionCount = 1, configs = {} } = readOptions(
+    const { partitions, partitionCount, ...checked } = readOptions(
       settings,
       NEW_TOPIC_CHECKS,
       {
@@ -184,10 +187,17 @@ export class Topics {
         name: "settings",
       },
     );
+    if (partitions !== undefined && partitionCount !== undefined) {
+      throw invalidArgumentError("partitions", {
+        actual: "both",
+        expected: '"partitions" or "partitionCount"',
+      });
+    }
+    const { configs } = toConfigChanges(checked);
     return toDefinition(
       await this.#callLeader(Service.method.create, {
         name: nonEmptyText(name, "name"),
-        partitionCount,
+        partitionCount: partitions ?? partitionCount ?? 1,
         configs,
         dryRun: isDryRun(mode),
       }),
@@ -262,12 +272,12 @@ export class Topics {
   ): Promise<ChangedTopic> {
     checkArgumentCount("topics.set()", arguments, ["name", "changes", "mode"]);
     const dryRun = isDryRun(mode);
-    const { configs = {}, unset = [] } = readOptions(changes, CHANGES_CHECKS, {
+    const checked = readOptions(changes, CHANGES_CHECKS, {
       call: "topics.set()",
       name: "changes",
     });
-    // An older leader would apply the change without reporting what it deletes.
-    await this.describe(nonEmptyText(name, "name"));
+    const current = await this.describe(name);
+    const { configs, unset } = toConfigChanges(checked, current.configs);
     const response = await this.#callLeader(Service.method.configure, {
       name,
       changes: [

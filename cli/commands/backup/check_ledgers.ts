@@ -7,7 +7,6 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { ENTRY_KINDS } from "../../../net/service/ledger/types.ts";
-import { formatCommand } from "../../text/command_line.ts";
 import { checkFeature } from "./check_selection.ts";
 import type { Backup } from "./ended_jobs.ts";
 import { type LedgerSummary, summarizeLedgers } from "./read_ledger.ts";
@@ -43,23 +42,49 @@ export async function planLedgers(
         `Cannot restore the job IDs, results and schedules of topic "${name}": ${obstacle}. Nothing was changed; --skip-unsupported restores the rest`,
       );
     }
-    for (const line of describeLedger(summary, obstacle)) {
+    const refused = await listRefusedSchedules(context, summary, log.name);
+    const kept = omitSchedules(summary, refused.map(({ id }) => id));
+    ledgers.set(log.id, kept);
+    for (const line of describeLedger(kept, obstacle)) {
       notices.push(`${name}: ${line}`);
     }
     if (obstacle !== undefined) continue;
-    for (const { id, author } of listSchedules(summary)) {
-      if (!author || await mayProduce(context.client, author, log.name)) {
-        continue;
-      }
-      const command = formatCommand("queues schedule", [name, id], {
-        delete: true,
-      });
+    for (const { id, author } of refused) {
       notices.push(
-        `warning: ${author} may no longer write to topic ${log.name}, but the restore starts its schedule ${id} again; remove that with \`${command}\``,
+        `${name}: schedule ${
+          JSON.stringify(id)
+        } is omitted: its author ${author} may no longer write to topic ${log.name}. To run it, declare it again`,
       );
     }
   }
   return { ledgers: obstacle === undefined ? ledgers : new Map(), notices };
+}
+
+/**
+ * Returns the schedules of a topic that the backup's cluster now refuses to run. The
+ * restore would start them again, because its caller becomes their author.
+ */
+async function listRefusedSchedules(
+  { client, contents }: Backup & { readonly client: ProglogClient },
+  summary: LedgerSummary,
+  topic: string,
+): Promise<{ readonly id: string; readonly author: string }[]> {
+  if (client.clusterId !== contents.head.clusterId) return [];
+  const refused = [];
+  for (const { id, author } of listSchedules(summary)) {
+    if (!author || await mayProduce(client, author, topic)) continue;
+    refused.push({ id, author });
+  }
+  return refused;
+}
+
+function omitSchedules(
+  summary: LedgerSummary,
+  ids: readonly string[],
+): LedgerSummary {
+  const schedules = new Map(summary.schedules);
+  for (const id of ids) schedules.delete(ENTRY_KINDS.schedule + id);
+  return { ...summary, schedules };
 }
 
 /** Reports whether a user may write to a topic. It assumes so if the cluster does not say. */

@@ -39,10 +39,7 @@ import {
 } from "./survey.ts";
 import { type ChangeContext, isAdministrator } from "./authority.ts";
 import { isRemoved } from "./plan.ts";
-import {
-  listOrphanedScheduleNotes,
-  listRevokedScheduleNotes,
-} from "./schedule_notes.ts";
+import { quoteName } from "../../../core/names.ts";
 import { toTokenId } from "../access/credentials.ts";
 
 const CHANGE_NOTES_MAX = 1_000;
@@ -69,15 +66,12 @@ export interface CheckedChange {
 }
 
 /** Returns the warnings about the effect of a change. */
-export async function listChangeNotes(
+export function listChangeNotes(
   raftGroup: RaftGroup,
   change: CheckedChange,
 ): Promise<string[]> {
   const impact = new Impact(raftGroup, change);
-  return [
-    ...await collectNotes(raftGroup, impact.scan(), CHANGE_NOTES_MAX),
-    ...await listRevokedScheduleNotes(raftGroup, change),
-  ];
+  return collectNotes(raftGroup, impact.scan(), CHANGE_NOTES_MAX);
 }
 
 /** Returns the warnings about the current state, for the user `caller`. */
@@ -91,8 +85,31 @@ export async function listStateNotes(
   const search = scanState(raftGroup, snapshot);
   return [
     ...await collectNotes(raftGroup, search, STATE_NOTES_MAX),
-    ...await listOrphanedScheduleNotes(raftGroup, snapshot, caller),
+    ...await collectNotes(
+      raftGroup,
+      scanRefusedSchedules(raftGroup, snapshot, caller),
+      STATE_NOTES_MAX,
+    ),
   ];
+}
+
+/** Names the schedules that the leader refuses to run, on the topics that a user may see. */
+function* scanRefusedSchedules(
+  { schedules, replica }: RaftGroup,
+  rules: AccessRules,
+  caller: string,
+): Search<string> {
+  for (const { ownerId, id, failure } of schedules.values()) {
+    yield;
+    const topic = replica.logs.name(ownerId);
+    if (failure?.code !== "permission_denied" || topic === undefined) continue;
+    const isVisible = isAdministrator(rules, caller) ||
+      rules.decide(caller, topic, "describe").isAllowed;
+    if (!isVisible) continue;
+    yield `schedule ${
+      quoteName(id)
+    } of topic ${topic} adds no jobs. ${failure.message}`;
+  }
 }
 
 async function collectNotes(

@@ -16,6 +16,7 @@ export const ENTRY_KINDS = {
   resetHistory: "e",
   schedule: "s",
   scheduleAuthor: "a",
+  scheduleAuthorCreation: "c",
 } as const;
 
 /** A key in the ledger of a log. Jobs and schedules belong to their topic's first log. */

@@ -7,6 +7,8 @@
  * 2. The write is based on the newest entry of the schedule, which it has locked.
  * 3. An occurrence whose job ID is known adds no job. This matters once the clock has
  *    gone back.
+ * 4. An occurrence adds a job only if the schedule's author may write to the topic at
+ *    that moment. A refused one stays due, and later counts as missed.
  */
 import type { AtomicAppend } from "../../../core/cluster/atomic_writes/commands.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -31,6 +33,7 @@ import {
   parseOccurrences,
   selectDue,
 } from "./occurrences.ts";
+import { findRefusal } from "./schedule_authors.ts";
 import {
   readSchedule,
   type ScheduleRef,
@@ -74,6 +77,8 @@ export async function runSchedule(
     const isUnchanged = stored?.offset === seen?.offset;
     const run = isUnchanged ? expected : await plan(stored);
     if (run === undefined) return void schedules.delete(toIndexKey(item));
+    const refusal = await findRefusal(raftGroup, { ...item, ...run }, term);
+    if (refusal !== undefined) throw refusal;
     if (run.timesMs.some((timeMs) => !lockedTimesMs.includes(timeMs))) return;
     if (run.progress !== (isUnchanged ? seen : stored)?.progress) {
       const timesMs = await selectNew(raftGroup, { ...item, ...run }, term);

@@ -2,6 +2,7 @@
  * The leader's in-memory index of schedules. It only decides when to read a schedule
  * from its ledger, so a stale item can never add a job.
  */
+import type { ProglogError } from "../../../core/errors.ts";
 import type { ScheduleRef } from "./schedule_entries.ts";
 
 /** The leader's knowledge of a schedule or a catalog. */
@@ -11,7 +12,9 @@ export interface IndexItem extends ScheduleRef {
   /** The progress as of the last read, or undefined if the item is unread. */
   handledMs: number | undefined;
   /** The reason for the last failure, and the monotonic time of the next attempt. */
-  failure: { readonly message: string; readonly retryMs: number } | undefined;
+  failure:
+    | Pick<ProglogError, "code" | "message"> & { readonly retryMs: number }
+    | undefined;
 }
 
 /** The schedules and catalogs that the leader knows, by `toIndexKey`. */

@@ -47,7 +47,13 @@ import {
   writeEntries,
 } from "./run_schedule.ts";
 import { requireRestoredOrRestorer } from "../logs/restore_gate.ts";
-import { readAuthor, toAuthorEntry, toAuthorKey } from "./schedule_authors.ts";
+import {
+  findRefusal,
+  isSameUser,
+  listAuthorKeys,
+  readAuthor,
+  toAuthorEntries,
+} from "./schedule_authors.ts";
 import {
   CATALOG_ID,
   type Definition,
@@ -143,51 +149,54 @@ async function putSchedule(
     await ledgers.create(ownerId, call);
   }
   const keys = [ref, { ownerId, id: CATALOG_ID }].map(toLedgerKey);
-  return await ledgers.withLocks([...keys, toAuthorKey(ref)], async () => {
-    const stored = await readSchedule(ledgers, ref, call.signal);
-    const nowMs = Math.floor(clock.wallMs());
-    const schedule = definition &&
-      { definition, progress: carryProgress(stored, definition, nowMs) };
-    const entry = toScheduleEntry(ref, schedule);
-    const changed = !equalBytes(
-      entry.value,
-      toScheduleEntry(ref, stored).value,
-    );
-    const entries = await planAuthor(raftGroup, call, {
-      ref,
-      stored,
-      definition,
-    });
-    if (changed) {
-      entries.push(entry);
-      if (stored === undefined || schedule === undefined) {
-        const others = (await readCatalog(ledgers, ownerId, call.signal))
-          .filter((id) => id !== ref.id);
-        if (schedule !== undefined) checkRoom(request, others.length);
-        entries.push(
-          toCatalogEntry(ownerId, schedule ? [...others, ref.id] : others),
-        );
+  return await ledgers.withLocks(
+    [...keys, ...listAuthorKeys(ref)],
+    async () => {
+      const stored = await readSchedule(ledgers, ref, call.signal);
+      const nowMs = Math.floor(clock.wallMs());
+      const schedule = definition &&
+        { definition, progress: carryProgress(stored, definition, nowMs) };
+      const entry = toScheduleEntry(ref, schedule);
+      const changed = !equalBytes(
+        entry.value,
+        toScheduleEntry(ref, stored).value,
+      );
+      const entries = await planAuthor(raftGroup, call, {
+        ref,
+        stored,
+        definition,
+      });
+      if (changed) {
+        entries.push(entry);
+        if (stored === undefined || schedule === undefined) {
+          const others = (await readCatalog(ledgers, ownerId, call.signal))
+            .filter((id) => id !== ref.id);
+          if (schedule !== undefined) checkRoom(request, others.length);
+          entries.push(
+            toCatalogEntry(ownerId, schedule ? [...others, ref.id] : others),
+          );
+        }
       }
       // A write that fails may still take effect, so the timer is notified first.
-      markUnread(schedules, ref, nowMs);
-    }
-    // A schedule that a full disk kept would add jobs as soon as there is space.
-    const space = definition === undefined ? "reserve" : "free";
-    if (entries.length > 0) await writeEntries(raftGroup, [], entries, space);
-    return {
-      changed,
-      nextMs: schedule &&
-        await findNextMs(raftGroup, { ...ref, ...schedule }, call.signal),
-    };
-  });
+      if (entries.length > 0) markUnread(schedules, ref, nowMs);
+      // A schedule that a full disk kept would add jobs as soon as there is space.
+      const space = definition === undefined ? "reserve" : "free";
+      if (entries.length > 0) await writeEntries(raftGroup, [], entries, space);
+      return {
+        changed,
+        nextMs: schedule &&
+          await findNextMs(raftGroup, { ...ref, ...schedule }, call.signal),
+      };
+    },
+  );
 }
 
 /**
- * Returns the entry that makes the caller the author of a schedule, unless it already is.
+ * Returns the entries that make the caller the author of a schedule, unless it already is.
  * An identical declaration counts, so that another user can take a schedule over.
  */
 async function planAuthor(
-  { ledgers }: RaftGroup,
+  raftGroup: RaftGroup,
   { peer, signal }: Call,
   { ref, stored, definition }: {
     readonly ref: ScheduleRef;
@@ -198,18 +207,11 @@ async function planAuthor(
   const declared = definition ?? stored?.definition;
   if (declared === undefined) return [];
   const author = definition === undefined ? "" : peer.subject ?? "";
-  const known = await readAuthor(
-    ledgers,
-    { ...ref, definition: declared },
-    signal,
-  );
-  if (author === known) return [];
-  return [
-    toAuthorEntry(
-      ref,
-      author === "" ? undefined : { definition: declared, author },
-    ),
-  ];
+  const schedule = { ...ref, definition: declared, author };
+  const isKnown =
+    author === await readAuthor(raftGroup.ledgers, schedule, signal) &&
+    await isSameUser(raftGroup, schedule, signal);
+  return isKnown ? [] : await toAuthorEntries(raftGroup, schedule, signal);
 }
 
 function findOwner(raftGroup: RaftGroup, topic: string): LogId {
@@ -343,14 +345,26 @@ async function listSchedules(
   for await (const schedule of scanSchedules(ledgers, ownerId, signal)) {
     const author = await readAuthor(ledgers, schedule, signal);
     const nextMs = await findNextMs(raftGroup, schedule, signal);
-    schedules.push({ ...describe(raftGroup, schedule), nextMs, author });
+    const error = await explainFailure(raftGroup, schedule, signal);
+    schedules.push({ ...describe(schedule), nextMs, author, error });
     await timeSlicer.yieldIfDue();
   }
   return { schedules };
 }
 
+/** Returns the reason why a schedule adds no jobs, if any. The timer's refusal may be outdated. */
+async function explainFailure(
+  raftGroup: RaftGroup,
+  schedule: ScheduleRef & StoredSchedule,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const refusal = await findRefusal(raftGroup, schedule, signal);
+  const failure = raftGroup.schedules.get(toIndexKey(schedule))?.failure;
+  return refusal?.message ??
+    (failure?.code === "permission_denied" ? undefined : failure?.message);
+}
+
 function describe(
-  { schedules }: RaftGroup,
   stored: ScheduleRef & StoredSchedule,
 ): Fields<ScheduleInfo> {
   const { id, definition, progress: { lastMs } } = stored;
@@ -364,6 +378,5 @@ function describe(
     },
     lastMs,
     lastJobId: lastMs === 0 ? "" : toJobId(id, lastMs),
-    error: schedules.get(toIndexKey(stored))?.failure?.message,
   };
 }

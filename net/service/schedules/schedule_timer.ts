@@ -123,12 +123,12 @@ export class ScheduleTimer {
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (error.code === "not_leader") return;
-      const { message } = error;
+      const { code, message } = error;
       if (message !== item.failure?.message) {
         const topic = replica.logs.name(item.ownerId) ?? "";
         warn?.("cannot run a schedule", { topic, id: item.id, error: message });
       }
-      item.failure = { message, retryMs: clock.monotonicMs() + RETRY_MS };
+      item.failure = { code, message, retryMs: clock.monotonicMs() + RETRY_MS };
     }
   }
 

@@ -1,12 +1,10 @@
-/** Tests that a withdrawal of access names the schedules that the access has left running. */
+/** Tests that a schedule runs with the current access of its author. */
 import assert from "node:assert/strict";
 import {
   type SecureCluster,
   withSecureCluster,
 } from "../../support/secure_cluster.ts";
-
-const REMOVAL =
-  /schedule "promo" of topic orders, declared by shop, .*`proglog queues schedule orders promo --delete`/;
+import { until } from "../../../e2e/support/process.ts";
 
 /** Creates a user with the given flags, and returns the options that run a command as it. */
 async function createUser(
@@ -17,86 +15,69 @@ async function createUser(
   return { env: { PROGLOG_AUTH_TOKEN: token.trim() } };
 }
 
-Deno.test("every revocation names the schedules that rely on the access", () =>
-  withSecureCluster(async (cluster) => {
-    const { expect, run, directory } = cluster;
-    await expect("topics create orders", /orders/);
-    await expect("access roles create writers --grant produce:orders", /added/);
-    const shop = await createUser(cluster, "shop --grant consume:orders");
-    await expect("access roles assign writers shop", /added/);
-    await expect("queues schedule orders promo x --every 1h", /set/, shop);
-    await expect("queues schedule orders report x --every 1h", /set/);
-    const rules = await expect("access export", /member writers shop/);
-    Deno.writeTextFileSync(
-      `${directory}/rules`,
-      rules.replace("member writers shop\n", ""),
-    );
-    for (
-      const line of [
-        "users token revoke shop",
-        "users disable shop",
-        "users delete shop",
-        "access revoke role:writers produce:orders",
-        "access roles unassign writers shop",
-        "access roles delete writers",
-        "access deny shop produce:orders",
-        "access apply $D/rules",
-      ]
-    ) {
-      const { code, err } = await run(`${line} --dry-run`);
-      assert.equal(code, 0, err);
-      assert.match(err, REMOVAL, line);
-      assert.doesNotMatch(err, /report/, line);
-    }
-    const unrelated = await run("access revoke shop consume:orders --yes");
-    assert.doesNotMatch(unrelated.err, /schedule/);
-
-    await expect("users delete shop --yes", REMOVAL);
-    assert.match((await run("doctor")).out, /promo/);
-    await expect("queues schedule orders promo --delete", /deleted/);
-    assert.doesNotMatch((await run("doctor")).out, /promo/);
-  }));
-
-Deno.test("the revocation of a certificate names the schedules of its user", () =>
-  withSecureCluster(async ({ expect }) => {
-    await expect("topics create orders", /orders/);
-    await expect("access grant nobody produce:orders", /added/);
-    await expect("queues schedule orders a x --every 1h --as nobody", /set/);
-    await expect("users cert revoke nobody --yes", /schedule "a" .* by nobody/);
-  }));
-
-Deno.test("the user that last declared a schedule is its author", () =>
+Deno.test("every withdrawal of access stops the schedules that rely on it, and shows why", () =>
   withSecureCluster(async (cluster) => {
     const { expect, root } = cluster;
-    const listNotes = async () =>
-      (await root.access.listPage({ includeNotes: true })).notes.join("\n");
+    const findError = async () =>
+      (await root.queues.schedules("orders"))[0].error;
     await expect("topics create orders", /orders/);
-    const shop = await createUser(cluster, "shop --grant produce:orders");
-    const declare = "queues schedule orders promo unwanted --every 1h";
-    await expect(declare, /set/, shop);
-    await expect("queues schedule orders", /AUTHOR +DATA\n.* shop +unwanted/);
-    assert.equal(await listNotes(), "");
-    await expect("users disable shop --yes", REMOVAL);
-    assert.match(await listNotes(), REMOVAL);
-    await expect(declare, /unchanged/);
-    await expect("queues schedule orders --json", /"author":"root"/);
-    assert.equal(await listNotes(), "");
+    await expect("access roles create writers --grant produce:orders", /added/);
+    const shop = await createUser(cluster, "shop --role writers");
+    await expect("queues schedule orders promo x --every 1h", /set/, shop);
+    for (
+      const [withdrawal, reversal, reason] of [
+        ["users disable shop", "users enable shop", /was disabled/],
+        [
+          "access roles unassign writers shop",
+          "access roles assign writers shop",
+          /may not write/,
+        ],
+        [
+          "access deny shop produce:orders",
+          "access revoke shop produce:orders --denial --yes",
+          /may not write/,
+        ],
+      ]
+    ) {
+      assert.equal(await findError(), undefined);
+      await expect(`${withdrawal} --yes`, /shop/);
+      assert.match(await findError(), reason);
+      await expect(reversal, /shop/);
+    }
+
+    await expect("users delete shop --yes", /removed/);
+    const successor = await createUser(cluster, "shop --role writers");
+    assert.match(await findError(), /a new user has that name/);
+    const declare = "queues schedule orders promo x --every 1h";
+    await expect(declare, /unchanged/, successor);
+    assert.equal(await findError(), undefined);
   }));
 
-Deno.test("a note quotes the ID of a schedule, and hides it from a caller that cannot see the topic", () =>
+Deno.test("a refused schedule adds no jobs until another user declares it", () =>
   withSecureCluster(async (cluster) => {
-    const { expect, run } = cluster;
+    const { expect, root, run } = cluster;
+    const listNotes = async () =>
+      (await root.access.listPage({ includeNotes: true })).notes.join("\n");
+    const findLastMs = async () =>
+      (await root.queues.schedules("orders"))[0].lastMs ?? 0;
     await expect("topics create orders", /orders/);
     const shop = await createUser(cluster, "shop --grant produce:orders");
     const monitor = await createUser(cluster, "eye --grant describe:cluster");
-    await expect("queues schedule --every 1h -- orders -a;b", /set/, shop);
-    await expect(
-      "users disable shop --yes",
-      /`proglog queues schedule --delete -- orders '-a;b'`/,
-    );
-    const { out } = await run("doctor --json", monitor);
-    assert.match(out, /1 schedule on topics that you may not see/);
-    assert.doesNotMatch(out, /a;b/);
+    const declare = "queues schedule orders promo unwanted --every 1s";
+    await expect(declare, /set/, shop);
+    await until("the first job", async () => await findLastMs() > 0);
+    await expect("users disable shop --yes", /disabled/);
+    const disabledMs = Date.now();
+    await until("the refusal", async () => await listNotes() !== "");
+    assert.ok(await findLastMs() <= disabledMs);
+    assert.match((await run("doctor")).out, /"promo" of topic orders/);
+    assert.doesNotMatch((await run("doctor --json", monitor)).out, /promo/);
+    await expect("queues schedule orders", /was disabled/);
+
+    await expect(declare, /unchanged/);
+    await expect("queues schedule orders --json", /"author":"root"/);
+    await until("the next job", async () => await findLastMs() > disabledMs);
+    assert.equal(await listNotes(), "");
   }));
 
 Deno.test("a restore names the user who had declared each schedule", () =>

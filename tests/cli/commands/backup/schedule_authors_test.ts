@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { withSecureCluster } from "../../support/secure_cluster.ts";
 
-Deno.test("restore --topic warns of a schedule whose author may no longer write", () =>
+Deno.test("restore --topic omits a schedule whose author may no longer write", () =>
   withSecureCluster(async ({ expect, run, directory }) => {
     await expect("topics create mail", /created/);
     const token = await expect("users create u --grant produce:mail", /token/);
@@ -15,8 +15,7 @@ Deno.test("restore --topic warns of a schedule whose author may no longer write"
     const restore = "backup restore $D/f --topic mail=copy --dry-run";
     assert.doesNotMatch((await run(restore)).err, /no longer/);
     await expect("users disable u --yes", /disabled/);
-    await expect(
-      restore,
-      /u may no longer write .* `proglog queues schedule copy spam --delete`/,
-    );
+    await expect(restore, /"spam" is omitted/);
+    await expect("backup restore $D/f --topic mail=copy", /"spam" is omitted/);
+    await expect("queues schedule copy", /no schedules/);
   }));

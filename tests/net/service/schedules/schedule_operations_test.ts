@@ -2,8 +2,10 @@
 import assert from "node:assert/strict";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { writeEntries } from "../../../../net/service/schedules/run_schedule.ts";
-import { readAuthor } from "../../../../net/service/schedules/schedule_authors.ts";
-import { listRevokedScheduleNotes } from "../../../../net/service/access_admin/schedule_notes.ts";
+import {
+  findRefusal,
+  readAuthor,
+} from "../../../../net/service/schedules/schedule_authors.ts";
 import {
   readSchedule,
   toScheduleEntry,
@@ -90,16 +92,9 @@ Deno.test("readAuthor() does not credit an author with a schedule that an older 
     writeEntries(group, [], [toScheduleEntry(ref, replaced)]),
   );
   assert.equal(await findAuthor(replaced), "");
-
-  // Any user that may write to the topic can have declared it.
-  const { rules } = group.guard;
-  const listNotes = (subject) =>
-    cluster.settled(listRevokedScheduleNotes(group, {
-      context: { rules, subject: "bob" },
-      changes: [{ operation: "remove", entry: { kind: "password", subject } }],
-      plan: { view: rules.view },
-    }));
-  assert.match((await listNotes("bob")).join(), /declared by an unknown user/);
-  assert.deepEqual(await listNotes("stranger"), []);
+  const refusal = await cluster.settled(
+    findRefusal(group, { ...ref, ...replaced }, signal),
+  );
+  assert.equal(refusal.code, "permission_denied");
   await cluster.stop();
 });

@@ -392,8 +392,8 @@ export type ListAccessResponse = Message<"proglog.v1.ListAccessResponse"> & {
   isGrantsOnly: boolean;
 
   /**
-   * Warnings about the whole state: owners of names that are granted to other subjects, and
-   * imported lines that the leader's policy.csv still contains.
+   * Warnings about the whole state: owners of names that are granted to other subjects,
+   * imported lines that the leader's policy.csv still contains, and refused schedules.
    *
    * @generated from field: repeated string notes = 5;
    */
@@ -522,8 +522,7 @@ export type ChangeAccessResponse = Message<"proglog.v1.ChangeAccessResponse"> & 
 
   /**
    * Warnings about the effect: the access that remains after a removal, the access that a
-   * denial or setting ends, the owners of granted names, and the schedules that rely on
-   * withdrawn access. Files are those of the leader.
+   * denial or setting ends, and the owners of granted names. Files are those of the leader.
    *
    * @generated from field: repeated string notes = 6;
    */

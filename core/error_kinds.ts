@@ -6,6 +6,7 @@
  */
 export type ErrorKind =
   | "access_change"
+  | "access_consent"
   | "access_lockout"
   | "access_recovery"
   | "access_unconfirmed"
@@ -92,6 +93,7 @@ export type ErrorKind =
   | "log_files"
   | "long_line"
   | "lost_commit"
+  | "lost_denial"
   | "majority"
   | "manifest_incomplete"
   | "manifest_not_lost"

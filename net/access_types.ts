@@ -322,6 +322,11 @@ export interface AccessQuery {
   readonly resource: AccessResourceInput;
   /** The action. */
   readonly action: AccessAction;
+  /**
+   * With "produce" on a topic, for the caller: the topic whose records it would receive.
+   * The copy is allowed only if it has every denial of that topic, for any subject.
+   */
+  readonly copiedFrom?: string | undefined;
 }
 
 /** An authorization decision and its reason. */

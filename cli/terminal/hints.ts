@@ -149,6 +149,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   access_unconfirmed:
     "Use another node, or run `proglog doctor` for the cause and the remedy",
   access_change: "Ask an administrator who has this access to make the change",
+  access_consent: "Nothing was changed",
   access_lockout:
     "Nothing was changed. After a forced change, `proglog access recover` restores access",
   access_recovery:
@@ -287,6 +288,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Stop the process that uses it, or choose another address with --rpc-port, --bind-addr, --http-addr or --kafka-addr",
   listen_name:
     "The host name does not resolve. Use a name or an address of this machine, or 0.0.0.0 for all of its addresses",
+  lost_denial:
+    "Nothing was changed. Choose a name that the denial covers, or repeat it for the new name with `proglog access deny`",
   long_line: "Split the line, or set another record delimiter with --delimiter",
   log_files:
     "Keep the files, and start this node with an empty directory if the other nodes have the records",

@@ -482,7 +482,11 @@ const checkPage = objectOf({
   limit: omittable(uint32),
   includeNotes: anyFlag,
 });
-const checkQuery = objectOf({ subject: anyName, ...ACTION_CHECKS });
+const checkQuery = objectOf({
+  subject: anyName,
+  copiedFrom: anyName,
+  ...ACTION_CHECKS,
+});
 const checkChanges = listOf(
   objectOf({ operation: ACCESS_ENUMS.operation, entry: checkEntry }),
 );

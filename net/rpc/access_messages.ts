@@ -116,11 +116,12 @@ export const EXPLAIN_ACCESS: AccessMethod<
 > = {
   method: api.Access.method.explain,
   toRequest: (query) => query,
-  fromRequest: ({ subject, resource, action, listHolders }) => ({
+  fromRequest: ({ subject, resource, action, listHolders, copiedFrom }) => ({
     subject,
     resource: toResource(resource),
     action: listHolders ? "all" : ACCESS_ENUMS.action(action, "action"),
     listHolders,
+    copiedFrom,
   }),
   toResponse: (explanation) => explanation,
   fromResponse: (

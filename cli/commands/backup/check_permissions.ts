@@ -12,6 +12,7 @@ import type {
   AccessExplanation,
   ProglogClient,
 } from "../../../net/client/mod.ts";
+import { checkCopyKeepsDenials } from "../../shared/copy_denials.ts";
 import { quoteForShell } from "../../text/command_line.ts";
 import type { BackupContents } from "./read_backup.ts";
 import {
@@ -30,6 +31,21 @@ interface Permission {
     /** The topic of a cursor or queue. */
     readonly log?: { readonly name: string };
   };
+}
+
+/** Throws `permission_denied` if a new name lacks a denial that the old one has in the target. */
+export async function checkDenials(
+  { client, contents }: {
+    readonly client: ProglogClient;
+    readonly contents: BackupContents;
+  },
+  selections: readonly LogSelection[],
+): Promise<void> {
+  for (const [topic, partitions] of groupByTopic(contents, selections)) {
+    const { log, name } = partitions.find(({ name }) => name === topic) ??
+      partitions[0]!;
+    await checkCopyKeepsDenials(client, { from: log.name, to: name });
+  }
 }
 
 /**

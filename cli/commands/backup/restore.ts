@@ -55,7 +55,6 @@ import {
 } from "./foreign_letters.ts";
 import { describeFormerOwners } from "./former_owners.ts";
 import { describeLiveOriginals } from "./live_originals.ts";
-import { describeLostDenials } from "./lost_denials.ts";
 import { hasJobData, planLedgers } from "./check_ledgers.ts";
 import { isRestorable } from "./restore_queues.ts";
 import { describeMissingStores } from "./stored_jobs.ts";
@@ -106,7 +105,7 @@ import {
 import { formatRecordCount, parseWholeNumber } from "../../text/units.ts";
 import { avoidDeniedTrims } from "./untrimmed_restore.ts";
 import { describeNamedQueue } from "../../shared/queue_names.ts";
-import { checkPermissions } from "./check_permissions.ts";
+import { checkDenials, checkPermissions } from "./check_permissions.ts";
 import { describeReaders } from "./restore_readers.ts";
 import { formatNames } from "../../text/names.ts";
 import {
@@ -480,8 +479,8 @@ async function restoreSelected(
       const missing = await checkTargetNames(context, selections);
       checkTables(context, missing);
       await checkPermissions(context, selections, new Set(missing));
+      await checkDenials(context, selections);
       const owners = await describeFormerOwners(context, selections);
-      const denials = await describeLostDenials(context, selections);
       const originals = await describeLiveOriginals(
         client,
         contents,
@@ -497,7 +496,7 @@ async function restoreSelected(
         ? await predictForeignLetters(client, contents, selections)
         : await describeForeignLetters(client, selections);
       const trimmed = await describeTrimmedLogs(client, selections);
-      const lines = [notices, owners, denials, originals, letters, trimmed]
+      const lines = [notices, owners, originals, letters, trimmed]
         .flat();
       return { selections, skipped, notices: lines, retention };
     },

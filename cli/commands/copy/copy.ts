@@ -26,6 +26,7 @@ import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { getEnv, onSignal } from "../../../net/os/process.ts";
 import { createOutageReporter, retryAtStartup } from "../../shared/outages.ts";
 import { withClient } from "../../shared/connection.ts";
+import { checkCopyKeepsDenials } from "../../shared/copy_denials.ts";
 import { warnOfIncompleteRestores } from "../../shared/incomplete_restores.ts";
 import { parseStartPosition } from "../records/consume.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
@@ -279,6 +280,11 @@ async function copyBetween(
   }
   rejectSelfCopy(source, target);
   const [prefix = ""] = source.log.split("*");
+  const isSameCluster = source.client.clusterId === target.client.clusterId;
+  if (isSameCluster && prefix === source.log) {
+    const names = { from: source.log, to: target.log };
+    await checkCopyKeepsDenials(target.client, names);
+  }
   await warnOfIncompleteRestores(
     source.client,
     prefix === source.log ? { name: source.log } : { prefix },

@@ -12,6 +12,7 @@ import {
   type CopyOptions,
   IDLE_CHECK_INTERVAL_MS,
 } from "./copy_log.ts";
+import { checkCopyKeepsDenials } from "../../shared/copy_denials.ts";
 import { retryOutages } from "./outages.ts";
 
 /** The arguments of {@link copyMatching}. */
@@ -107,7 +108,11 @@ class CopyGroup {
     const options = this.#options;
     const { source, follow, signal, listIntervalMs, onWarning } = options;
     for (let isFirstListing = true; !signal.aborted; isFirstListing = false) {
-      const pairs = await retryOutages(options, () => listMatches(options));
+      const pairs = await retryOutages(options, async () => {
+        const matches = await listMatches(options);
+        await this.#checkDenials(matches);
+        return matches;
+      });
       if (pairs === undefined) return;
       if (isFirstListing && pairs.length === 0) {
         if (!follow) throw noMatchError(source.log);
@@ -145,6 +150,16 @@ class CopyGroup {
       this.#options.onWarning?.(
         `the matching partitions of topic ${topic} are copied as separate topics; to copy the whole topic, use \`proglog copy --topic\``,
       );
+    }
+  }
+
+  /** Rejects if a copy that has yet to start would free its records from a denial. */
+  async #checkDenials(pairs: readonly LogPair[]): Promise<void> {
+    const { source, target } = this.#options;
+    if (source.client.clusterId !== target.client.clusterId) return;
+    for (const pair of pairs) {
+      if (this.#running.has(pair.from)) continue;
+      await checkCopyKeepsDenials(target.client, pair);
     }
   }
 

@@ -35,6 +35,7 @@ import { fetchUses } from "../admin/credential_exchange.ts";
 import type { Node } from "../node.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { explain } from "./explain.ts";
+import { explainCopy } from "./explain_copy.ts";
 import { explainPrefix } from "./explain_prefix.ts";
 import { listHolders } from "./survey.ts";
 import type { Call } from "../types.ts";
@@ -205,6 +206,9 @@ async function explainQuery(
   const subject = query.subject
     ? normalizeName(parseName(query.subject, { kind: "user" }))
     : peer.subject ?? "";
+  if (query.copiedFrom) {
+    return { subject, ...explainCopy(raftGroup.guard, peer, query) };
+  }
   const selector = toResource(query.resource);
   const { kind, name, isPrefix, log } = selector;
   const needsLog = kind === "cursor" || kind === "queue";

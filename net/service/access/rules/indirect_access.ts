@@ -1,4 +1,4 @@
-/** The checks that keep renames, backups and descriptions from bypassing a rule. */
+/** The checks that keep renames, copies, backups and descriptions from bypassing a rule. */
 import {
   type Action,
   ANY_LOG,
@@ -164,14 +164,22 @@ export function authorizeRename(
   const { rules } = guard;
   if (rules === undefined) return;
   checkNotDenied(guard, caller, newName, "produce");
-  const kept = new Set(listDenialsOn(rules, newName).map(getKeyWithoutLog));
-  const lost = listDenialsOn(rules, name).find((grant) =>
-    !kept.has(getKeyWithoutLog(grant))
-  );
+  const lost = findLostDenial(rules, { name, newName });
   if (lost === undefined) return;
   throw denialError(
     `Cannot rename "${name}" until "${newName}" has the same denials`,
     lost,
+  );
+}
+
+/** Returns anyone's denial from which records would escape by moving to a new name. */
+export function findLostDenial(
+  rules: AccessRules,
+  { name, newName }: { readonly name: string; readonly newName: string },
+): Grant | undefined {
+  const kept = new Set(listDenialsOn(rules, newName).map(getKeyWithoutLog));
+  return listDenialsOn(rules, name).find((grant) =>
+    !kept.has(getKeyWithoutLog(grant))
   );
 }
 

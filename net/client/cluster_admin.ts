@@ -50,6 +50,7 @@ import {
   type TrimResult,
 } from "./plan.ts";
 import { type LogSelector, SELECTOR_CHECKS } from "./selectors.ts";
+import { type ChangeMode, toModeFields } from "./plan_scope.ts";
 
 /** Makes a unary call, with the routing and the retries of `policy`. */
 export type Invoke = <I extends DescMessage, O extends DescMessage>(
@@ -156,17 +157,17 @@ export class ClusterAdmin {
       name: "removal",
     });
     const force = living === "removed";
-    const request = { node, dryRun: isDryRun(mode), force };
+    const request = { node, ...toModeFields(mode), force };
     const { method } = Admin;
     return fromWirePlan(
       (await this.#invoke(LEADER_ONCE, method.removeNode, request)).plan,
     );
   }
 
-  async leave(nodeId: string, mode: Mode): Promise<Plan> {
+  async leave(nodeId: string, mode: ChangeMode): Promise<Plan> {
     const request = {
       nodeId: text(nodeId, "nodeId"),
-      dryRun: isDryRun(mode),
+      ...toModeFields(mode),
     };
     return fromWirePlan(
       (await this.#invoke(NODE_ONCE, Admin.method.leave, request)).plan,
@@ -184,8 +185,8 @@ export class ClusterAdmin {
     return { nodeName, leadsStill, plan: fromWirePlan(response.plan) };
   }
 
-  async forceElection(mode: Mode): Promise<Plan> {
-    const request = { dryRun: isDryRun(mode) };
+  async forceElection(mode: ChangeMode): Promise<Plan> {
+    const request = toModeFields(mode);
     const method = Admin.method.forceElection;
     return fromWirePlan((await this.#invoke(NODE_ONCE, method, request)).plan);
   }

@@ -19,13 +19,7 @@ import { Consumers, type Cursor } from "../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Start } from "../service/types.ts";
 import { STARTS } from "../rpc/log_messages.ts";
 import type { LeaderCall } from "./unary.ts";
-import {
-  type AffectedCursor,
-  fromWirePlan,
-  isDryRun,
-  type Mode,
-  type Plan,
-} from "./plan.ts";
+import { type AffectedCursor, fromWirePlan, type Plan } from "./plan.ts";
 import {
   type CheckedSelector,
   LOG_FILTER_CHECKS,
@@ -34,6 +28,7 @@ import {
   SELECTOR_CHECKS,
 } from "./selectors.ts";
 import { checkArgumentCount } from "./arguments.ts";
+import { type ChangeMode, toModeFields } from "./plan_scope.ts";
 
 /** Identifies a cursor. */
 export interface CursorName extends LogSelector {
@@ -283,12 +278,12 @@ export class Cursors {
   /**
    * Moves a cursor forwards or backwards, and fences its current subscriber.
    *
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    * @returns What the reset changed, or would change.
    */
   async reset(
     options: CursorName & CursorPosition,
-    mode: Mode = "do",
+    mode: ChangeMode = "do",
   ): Promise<Plan> {
     checkArgumentCount("cursors.reset()", arguments, ["options", "mode"]);
     const checked = readOptions(
@@ -305,7 +300,7 @@ export class Cursors {
       log,
       name: cursor,
       ...toWirePosition(position),
-      dryRun: isDryRun(mode),
+      ...toModeFields(mode),
     });
     return fromWirePlan(plan);
   }
@@ -315,16 +310,17 @@ export class Cursors {
    * its current subscriber. An offset outside the log is clamped, with a remark in the
    * plan. A request whose outcome is unknown is not retried.
    *
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    * @throws {ProglogError} `conflict` if a concurrent request moves the cursor, or if
    *   it is a work queue.
    */
   async shift(
     options: CursorName & { readonly by: number },
-    mode: Mode = "do",
+    mode: ChangeMode = "do",
   ): Promise<Plan> {
     checkArgumentCount("cursors.shift()", arguments, ["options", "mode"]);
-    const dryRun = isDryRun(mode);
+    const modeFields = toModeFields(mode);
+    const { dryRun } = modeFields;
     const { cursor, by, ...selector } = readOptions(options, {
       ...NAME_CHECKS,
       by: checkShift,
@@ -334,26 +330,26 @@ export class Cursors {
     });
     const log = await this.#resolveLog(selector, "cursors.shift()");
     const call = dryRun ? this.#callLeader : this.#callLeaderOnce;
-    const request = { log, name: cursor, by, dryRun };
+    const request = { log, name: cursor, by, ...modeFields };
     return fromWirePlan((await call(Consumers.method.shift, request)).plan);
   }
 
   /**
    * Deletes a cursor and its committed offset.
    *
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    * @returns What the deletion changed, or would change.
    */
-  async delete(name: CursorName, mode: Mode = "do"): Promise<Plan> {
+  async delete(name: CursorName, mode: ChangeMode = "do"): Promise<Plan> {
     checkArgumentCount("cursors.delete()", arguments, ["name", "mode"]);
-    const dryRun = isDryRun(mode);
+    const modeFields = toModeFields(mode);
     const { cursor, ...selector } = readOptions(name, NAME_CHECKS, {
       call: "cursors.delete()",
       results: CURSOR_RESULTS,
     });
     const log = await this.#resolveLog(selector, "cursors.delete()");
     const { method } = Consumers;
-    const request = { log, name: cursor, dryRun };
+    const request = { log, name: cursor, ...modeFields };
     return fromWirePlan(
       (await this.#callLeader(method.deleteCursor, request)).plan,
     );

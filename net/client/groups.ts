@@ -33,6 +33,13 @@ import { checkShift, type CursorPosition } from "./cursors.ts";
 import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
 import type { LeaderCall } from "./unary.ts";
 import { checkArgumentCount } from "./arguments.ts";
+import {
+  type ChangeMode,
+  type Confirmable,
+  EMPTY_SCOPE,
+  toConfirmable,
+  toModeFields,
+} from "./plan_scope.ts";
 
 /** A consumer group, as reported by the leader. */
 export interface GroupInfo {
@@ -205,7 +212,7 @@ export interface OffsetMove {
 }
 
 /** The result of {@link Groups.delete}. */
-export interface DeletedGroups {
+export interface DeletedGroups extends Confirmable {
   /** The number of groups that were deleted, or would be in a dry run. */
   readonly deletedCount: number;
   /** The names of the first 100 of them. */
@@ -308,16 +315,17 @@ export class Groups {
    * Moves the offsets of a group that has no members. An offset outside a partition
    * means its nearest end. If `topics` is set, a missing group is created.
    *
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    * @throws {ProglogError} `conflict` if the group has members, or `not_found`.
    */
   async reset(
     name: string,
     reset: GroupReset,
-    mode: Mode = "do",
+    mode: ChangeMode = "do",
   ): Promise<GroupResetResult> {
     checkArgumentCount("groups.reset()", arguments, ["name", "reset", "mode"]);
-    const dryRun = isDryRun(mode);
+    const modeFields = toModeFields(mode);
+    const { dryRun } = modeFields;
     const { topics, partitions, start, offset } = readOptions(
       reset,
       RESET_CHECKS,
@@ -340,7 +348,7 @@ export class Groups {
       partitions: partitions ?? [],
       start: STARTS.indexOf(start ?? "offset"),
       offset: BigInt(offset ?? 0),
-      dryRun,
+      ...modeFields,
     });
     return toResetResult(response);
   }
@@ -350,17 +358,18 @@ export class Groups {
    * values. The plan has remarks about clamped offsets, and about partitions that have
    * none and do not move. A request whose outcome is unknown is not retried.
    *
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    * @throws {ProglogError} `conflict` if the group has members or a concurrent request
    *   moves an offset, or `not_found` if it has no offset in the selected partitions.
    */
   async shift(
     name: string,
     shift: GroupShift,
-    mode: Mode = "do",
+    mode: ChangeMode = "do",
   ): Promise<GroupResetResult> {
     checkArgumentCount("groups.shift()", arguments, ["name", "shift", "mode"]);
-    const dryRun = isDryRun(mode);
+    const modeFields = toModeFields(mode);
+    const { dryRun } = modeFields;
     const { topics, partitions, by } = readOptions(shift, SHIFT_CHECKS, {
       call: "groups.shift()",
       name: "shift",
@@ -373,7 +382,7 @@ export class Groups {
       topics: topics ?? [],
       partitions: partitions ?? [],
       by,
-      dryRun,
+      ...modeFields,
     });
     return toResetResult(response);
   }
@@ -406,27 +415,38 @@ export class Groups {
    * Deletes the matching groups with their offsets. Groups with members are kept.
    *
    * @param filter It must have at least one condition.
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    * @throws {ProglogError} `not_found` if one of `names` does not exist.
    */
-  async delete(filter: GroupFilter, mode: Mode = "do"): Promise<DeletedGroups> {
+  async delete(
+    filter: GroupFilter,
+    mode: ChangeMode = "do",
+  ): Promise<DeletedGroups> {
     checkArgumentCount("groups.delete()", arguments, ["filter", "mode"]);
-    const dryRun = isDryRun(mode);
+    const modeFields = toModeFields(mode);
+    const { dryRun } = modeFields;
     const { idleMs = 0, ...checked } = readOptions(filter, DELETE_CHECKS, {
       call: "groups.delete()",
       name: "filter",
     });
     if (checked.names?.length === 0) {
-      return { deletedCount: 0, deleted: [], activeCount: 0, active: [] };
+      return {
+        deletedCount: 0,
+        deleted: [],
+        activeCount: 0,
+        active: [],
+        ...dryRun && { scope: EMPTY_SCOPE },
+      };
     }
     const call = dryRun ? this.#callLeader : this.#callLeaderOnce;
-    const { deletedCount, deleted, activeCount, active, ...jobs } = await call(
-      Service.method.delete,
-      {
-        filter: { ...withDefaults(checked), idleMs: BigInt(idleMs) },
-        dryRun,
-      },
-    );
+    const { deletedCount, deleted, activeCount, active, scope, ...jobs } =
+      await call(
+        Service.method.delete,
+        {
+          filter: { ...withDefaults(checked), idleMs: BigInt(idleMs) },
+          ...modeFields,
+        },
+      );
     const { openCount, waitingCount, deadCount } = jobs;
     return {
       deletedCount,
@@ -436,6 +456,7 @@ export class Groups {
       ...openCount > 0 && { openCount: Number(openCount) },
       ...waitingCount > 0 && { waitingCount: Number(waitingCount) },
       ...deadCount > 0 && { deadCount: Number(deadCount) },
+      ...toConfirmable(scope),
     };
   }
 

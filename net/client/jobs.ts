@@ -31,6 +31,7 @@ import {
 } from "../rpc/gen/proglog/v1/queues_pb.ts";
 import { type JobId, jobId } from "./new_jobs.ts";
 import { type LogSelector, SELECTOR_CHECKS } from "./selectors.ts";
+import type { Confirmable } from "./plan_scope.ts";
 
 /**
  * The state of a job that is open or dead.
@@ -215,7 +216,7 @@ export interface SkippedJob {
 }
 
 /** The result of retrying or discarding jobs. */
-export interface JobChanges {
+export interface JobChanges extends Confirmable {
   /** The jobs that were changed, each with its previous state. */
   readonly changed: readonly ChangedJob[];
   /** The jobs that were left unchanged. */

@@ -27,8 +27,9 @@ import {
 } from "../rpc/gen/proglog/v1/logs_pb.ts";
 import { Topics } from "../rpc/gen/proglog/v1/topics_pb.ts";
 import type { LeaderCall } from "./unary.ts";
-import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
+import { fromWirePlan, type Plan } from "./plan.ts";
 import { checkArgumentCount } from "./arguments.ts";
+import { type ChangeMode, toModeFields } from "./plan_scope.ts";
 
 /**
  * The retention limits of a log. A record that exceeds either limit is deleted.
@@ -259,13 +260,13 @@ export class Logs {
    * Changes the settings given in `changes`, and keeps the others. Lowering a
    * retention limit can delete records.
    *
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    * @throws {ProglogError} `not_found` if the log does not exist.
    */
   async alter(
     name: string,
     changes: LogChanges,
-    mode: Mode = "do",
+    mode: ChangeMode = "do",
   ): Promise<AlteredLog> {
     checkArgumentCount("logs.alter()", arguments, ["name", "changes", "mode"]);
     const checked = checkChanges(changes, "logs.alter()");
@@ -274,7 +275,7 @@ export class Logs {
       settings: toWireSettings(checked),
       defaultBytes: checked.retentionBytes === "default",
       defaultMs: checked.retentionMs === "default",
-      dryRun: isDryRun(mode),
+      ...toModeFields(mode),
     };
     const response = await this.#callLeader(Service.method.alter, request);
     if (!request.dryRun) checkCompactionApplied(changes, response);
@@ -299,15 +300,15 @@ export class Logs {
   /**
    * Deletes a log with all its records and cursors.
    *
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    * @returns What the deletion changed, or would change.
    * @throws {ProglogError} `not_found` if the log does not exist.
    */
-  async delete(name: string, mode: Mode = "do"): Promise<Plan> {
+  async delete(name: string, mode: ChangeMode = "do"): Promise<Plan> {
     checkArgumentCount("logs.delete()", arguments, ["name", "mode"]);
     const request = {
       name: nonEmptyText(name, "name"),
-      dryRun: isDryRun(mode),
+      ...toModeFields(mode),
     };
     const response = await this.#callLeader(Service.method.delete, request);
     return fromWirePlan(response.plan);
@@ -317,15 +318,15 @@ export class Logs {
    * Deletes the logs of all partitions of a Kafka topic, with their records and
    * cursors. {@link Logs.delete} rejects a log that is one of several partitions.
    *
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    * @returns What the deletion changed, or would change.
    * @throws {ProglogError} `not_found` if the topic does not exist.
    */
-  async deleteTopic(name: string, mode: Mode = "do"): Promise<Plan> {
+  async deleteTopic(name: string, mode: ChangeMode = "do"): Promise<Plan> {
     checkArgumentCount("logs.deleteTopic()", arguments, ["name", "mode"]);
     const request = {
       name: nonEmptyText(name, "name"),
-      dryRun: isDryRun(mode),
+      ...toModeFields(mode),
       wholeTopic: true,
     };
     const response = await this.#callLeader(Service.method.delete, request);

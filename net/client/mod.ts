@@ -32,6 +32,13 @@ export type {
   TrimOptions,
   TrimResult,
 } from "./plan.ts";
+export { includeNewRecords } from "./plan_scope.ts";
+export type {
+  ChangeMode,
+  Confirmable,
+  PlanScope,
+  Preview,
+} from "./plan_scope.ts";
 export type { FoundRecord, GetOptions } from "./get.ts";
 export { Logs } from "./logs.ts";
 export type {

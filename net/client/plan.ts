@@ -29,6 +29,13 @@ import {
 import { create } from "../rpc/protobuf.ts";
 import { type LeaderCall } from "./unary.ts";
 import { type LogSelector, resolveLog, SELECTOR_CHECKS } from "./selectors.ts";
+import {
+  type ChangeMode,
+  checkChangeMode,
+  type Confirmable,
+  toConfirmable,
+  toModeFields,
+} from "./plan_scope.ts";
 
 /**
  * Whether to apply a change ("do") or only to report its effect ("dry_run").
@@ -50,7 +57,7 @@ export function isDryRun(value: Mode | undefined): boolean {
  * The effect of a change on records, cursors and voters, or the reason why it
  * would be rejected.
  */
-export interface Plan {
+export interface Plan extends Confirmable {
   /** A description of the change, such as "remove node log3". */
   readonly change: string;
   /** Whether the change was applied. It is false after a dry run. */
@@ -122,8 +129,8 @@ export interface AffectedCursor {
 export interface RemoveNodeOptions {
   /** The name or ID of the node to remove. */
   readonly node: string;
-  /** Whether to apply or only preview the change. Defaults to "do". */
-  readonly mode?: Mode;
+  /** "do", which is the default, "dry_run", or the result of a dry run to apply. */
+  readonly mode?: ChangeMode;
   /**
    * The policy for a node that is still alive: "refused", the default, rejects
    * the request, and "removed" forces the removal.
@@ -134,7 +141,7 @@ export interface RemoveNodeOptions {
 /** Validators for the fields of {@link RemoveNodeOptions}. */
 export const REMOVE_NODE_CHECKS = {
   node: text,
-  mode: checkMode,
+  mode: checkChangeMode,
   living: optional(oneOf(["refused", "removed"])),
 } satisfies Checks<RemoveNodeOptions>;
 
@@ -150,8 +157,8 @@ export interface TrimOptions extends LogSelector {
    * name now belongs to another log. A leader older than 0.9.0 ignores it.
    */
   readonly expectLogId?: WholeNumber;
-  /** Whether to apply or only preview the change. Defaults to "do". */
-  readonly mode?: Mode;
+  /** "do", which is the default, "dry_run", or the result of a dry run to apply. */
+  readonly mode?: ChangeMode;
 }
 
 const TRIM_CHECKS = {
@@ -159,7 +166,7 @@ const TRIM_CHECKS = {
   before: (value: unknown, name: string): number | Date | "latest" =>
     value === "latest" ? value : checkOffsetOrDate(value, name),
   expectLogId: whenPresent("expectLogId", uint32),
-  mode: checkMode,
+  mode: checkChangeMode,
 } satisfies Checks<TrimOptions>;
 
 /**
@@ -193,7 +200,7 @@ export async function toTrimRequest(
   return {
     log,
     expectLogId,
-    dryRun: isDryRun(mode),
+    ...toModeFields(mode),
     ...(typeof before === "number"
       ? { beforeOffset: BigInt(before) }
       : { beforeTimeMs: BigInt(before.getTime()) }),
@@ -284,6 +291,7 @@ export function fromWirePlan(plan: WirePlan = create(PlanSchema)): Plan {
     cursorCount,
     remarks,
     ...plan.isUnchanged && { isUnchanged: true },
+    ...toConfirmable(plan.scope),
   };
 }
 

@@ -49,7 +49,6 @@ import {
   type SkippedJob,
   withChangedJobs,
 } from "./jobs.ts";
-import { isDryRun, type Mode } from "./plan.ts";
 import { type JobId, jobId } from "./new_jobs.ts";
 import {
   decodeScheduleInfo,
@@ -69,6 +68,14 @@ import {
   SELECTOR_CHECKS,
 } from "./selectors.ts";
 import { checkArgumentCount } from "./arguments.ts";
+import {
+  type ChangeMode,
+  EMPTY_SCOPE,
+  mergeJobScopes,
+  subtractJobs,
+  toConfirmable,
+  toModeFields,
+} from "./plan_scope.ts";
 
 /**
  * The limits of a queue across all workers and partitions. An omitted limit keeps its
@@ -548,11 +555,11 @@ export class Queues {
    * A running job is taken away from its worker. Large selections are sent in
    * several requests, so the change is not atomic.
    *
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    */
   async retryJobs(
     selection: JobRetry | ByIds<JobRetry>,
-    mode?: Mode,
+    mode?: ChangeMode,
   ): Promise<JobChanges> {
     checkArgumentCount("queues.retryJobs()", arguments, ["selection", "mode"]);
     const checked = readOptions(selection, JOB_RETRY_CHECKS, {
@@ -560,7 +567,7 @@ export class Queues {
     });
     const { retryJobs } = QueueService.method;
     // An older agent would ignore the value, and run the job with its former one.
-    if (checked.value !== undefined && !isDryRun(mode)) {
+    if (checked.value !== undefined && mode !== "dry_run") {
       await this.#changeJobs(retryJobs, checked, "dry_run");
     }
     return await this.#changeJobs(retryJobs, checked, mode);
@@ -571,11 +578,11 @@ export class Queues {
    * resolves dead jobs instead, so that they cannot be retried. Large selections are sent in several requests, so the change
    * is not atomic.
    *
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    */
   async discardJobs(
     selection: JobDiscard | ByIds<JobDiscard>,
-    mode?: Mode,
+    mode?: ChangeMode,
   ): Promise<JobChanges> {
     checkArgumentCount("queues.discardJobs()", arguments, [
       "selection",
@@ -653,16 +660,17 @@ export class Queues {
       & CheckedOptions<typeof JOB_SELECTION_CHECKS>
       & Partial<CheckedOptions<typeof JOB_RETRY_CHECKS>>
       & Partial<CheckedOptions<typeof JOB_DISCARD_CHECKS>>,
-    mode: Mode | undefined,
+    mode: ChangeMode | undefined,
   ): Promise<JobChanges> {
     const { queue, isLetter = false } = selection;
     const log = selection.ids === undefined
       ? await this.#resolveLog(selection, "a selection by offsets")
       : selection.topic ?? selection.log ?? "";
     const { reason = "", drop = false, value } = selection;
-    const dryRun = isDryRun(mode);
+    let modeFields = toModeFields(mode);
+    const { dryRun } = modeFields;
     const state = encodeJobState(selection.state);
-    const request = { log, queue, isLetter, state, reason, drop, dryRun };
+    const request = { log, queue, isLetter, state, reason, drop };
     const offsets = [...new Set(selection.offsets)].map(BigInt);
     const ids = [...new Set(selection.ids)];
     if (!selection.ids) listOf(wholeNumber)(selection.offsets, "offsets");
@@ -676,6 +684,9 @@ export class Queues {
     const changed: ChangedJob[] = [];
     const skipped: SkippedJob[] = [];
     let otherQueues: readonly string[] = [];
+    const scopes = dryRun && offsets.length + ids.length === 0
+      ? [EMPTY_SCOPE]
+      : [];
     for (
       let start = 0;
       start < offsets.length + ids.length;
@@ -685,6 +696,7 @@ export class Queues {
         method,
         {
           ...request,
+          ...modeFields,
           ...(value && { value }),
           offsets: offsets.slice(start, start + JOBS_PER_REQUEST),
           ids: ids.slice(start, start + JOBS_PER_REQUEST),
@@ -719,8 +731,11 @@ export class Queues {
         skipped.push({ offset: Number(offset), reason, ...(id && { id }) });
       }
       otherQueues = response.otherQueues;
+      const { scope } = toConfirmable(response.scope);
+      if (dryRun && scope !== undefined) scopes.push(scope);
+      modeFields = subtractJobs(modeFields, response.scope);
     }
-    return { changed, skipped, otherQueues };
+    return { changed, skipped, otherQueues, ...mergeJobScopes(scopes) };
   }
 
   async #settleJob(

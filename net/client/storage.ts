@@ -23,6 +23,13 @@ import type { ConnectionPool } from "./routing.ts";
 import type { LeaderCall } from "./unary.ts";
 import { resolveLog, SELECTOR_CHECKS } from "./selectors.ts";
 import { checkArgumentCount } from "./arguments.ts";
+import {
+  type ChangeMode,
+  checkChangeMode,
+  type Confirmable,
+  toConfirmable,
+  toModeFields,
+} from "./plan_scope.ts";
 
 /** The location of an archive. Agents read the credentials from their environment. */
 export interface ArchiveOptions {
@@ -129,10 +136,12 @@ export interface LostRange {
 export interface AcceptLossOptions extends ArchiveChangeOptions {
   /** The only log whose loss is accepted. Defaults to all logs. */
   readonly log?: string | undefined;
+  /** "do", which is the default, "dry_run", or the result of a dry run to apply. */
+  readonly mode?: ChangeMode;
 }
 
 /** The result of {@link Storage.acceptLoss}. */
-export interface AcceptedLoss {
+export interface AcceptedLoss extends Confirmable {
   /** The number of offset ranges that are lost. */
   readonly lostRangeCount: number;
   /** The first 1,000 of those ranges. */
@@ -201,6 +210,7 @@ const ARCHIVE_CHANGE_CHECKS = { dryRun: omittable(flag) } satisfies Checks<
 const LOSS_CHECKS = {
   ...ARCHIVE_CHANGE_CHECKS,
   ...SELECTOR_CHECKS,
+  mode: checkChangeMode,
 } satisfies Checks<AcceptLossOptions>;
 
 const ARCHIVE_CHECKS = {
@@ -327,17 +337,17 @@ export class Storage {
    */
   async acceptLoss(options: AcceptLossOptions = {}): Promise<AcceptedLoss> {
     checkArgumentCount("storage.acceptLoss()", arguments, ["options"]);
-    const { dryRun = false, ...selector } = readOptions(options, LOSS_CHECKS, {
+    const { dryRun, mode, ...selector } = readOptions(options, LOSS_CHECKS, {
       call: "storage.acceptLoss()",
     });
     const log = await resolveLog(this.#callLeader, selector, {
       call: "storage.acceptLoss()",
     });
     const method = Service.method.acceptLoss;
-    return toPlain(
-      method.output,
-      await this.#callLeader(method, { log, dryRun }),
-    );
+    const request = { log, ...toModeFields(dryRun ? "dry_run" : mode) };
+    const response = await this.#callLeader(method, request);
+    const { lostRangeCount, lost } = toPlain(method.output, response);
+    return { lostRangeCount, lost, ...toConfirmable(response.scope) };
   }
 
   /**

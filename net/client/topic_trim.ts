@@ -11,16 +11,14 @@ import {
 } from "../../core/text/arguments.ts";
 import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
 import { type JobId, jobId } from "./new_jobs.ts";
-import {
-  checkMode,
-  checkOffsetOrDate,
-  fromWirePlan,
-  isDryRun,
-  type Mode,
-  type Plan,
-} from "./plan.ts";
+import { checkOffsetOrDate, fromWirePlan, type Plan } from "./plan.ts";
 import { olderLeaderError } from "./topics.ts";
 import type { LeaderCall } from "./unary.ts";
+import {
+  type ChangeMode,
+  checkChangeMode,
+  toModeFields,
+} from "./plan_scope.ts";
 
 /** The options of `TopicClient.trim` that erase results. Alone, they delete no records. */
 export interface TopicErasureOptions {
@@ -34,8 +32,8 @@ export interface TopicErasureOptions {
    * result and errors are erased.
    */
   readonly eraseResultOf?: JobId | undefined;
-  /** Whether to apply or only preview the change. Defaults to "do". */
-  readonly mode?: Mode;
+  /** "do", which is the default, "dry_run", or the result of a dry run to apply. */
+  readonly mode?: ChangeMode;
 }
 
 /** The options of `TopicClient.trim`. */
@@ -48,7 +46,7 @@ const TRIM_CHECKS = {
   before: omittable(checkBefore),
   eraseResults: optional(flag),
   eraseResultOf: omittable(jobId),
-  mode: checkMode,
+  mode: checkChangeMode,
 } satisfies Checks<Partial<TopicTrimOptions>>;
 
 /** Validates the options of a trim, sends its requests, and returns its plan. */
@@ -79,7 +77,7 @@ export async function trimTopic(
     ...before === "latest"
       ? { beforeLatest: true }
       : { beforeTimeMs: BigInt(before?.getTime() ?? 0) },
-    dryRun: isDryRun(mode),
+    ...toModeFields(mode),
   });
   if (before === "latest" && !response.beforeLatest) {
     throw olderLeaderError(`empty topic "${name}"`, "0.7.0");

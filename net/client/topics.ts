@@ -31,6 +31,7 @@ import {
   TOPIC_SETTING_CHECKS,
   type TopicSettings,
 } from "./topic_settings.ts";
+import { type ChangeMode, toModeFields } from "./plan_scope.ts";
 
 /** The name, partition count and configuration of a topic. */
 export interface TopicDefinition {
@@ -262,16 +263,16 @@ export class Topics {
    * Changes the configuration of a topic in all its partitions. Lowering a
    * retention limit can delete records.
    *
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    * @throws {ProglogError} `not_found` if the topic does not exist.
    */
   async set(
     name: string,
     changes: TopicChanges,
-    mode: Mode = "do",
+    mode: ChangeMode = "do",
   ): Promise<ChangedTopic> {
     checkArgumentCount("topics.set()", arguments, ["name", "changes", "mode"]);
-    const dryRun = isDryRun(mode);
+    const modeFields = toModeFields(mode);
     const checked = readOptions(changes, CHANGES_CHECKS, {
       call: "topics.set()",
       name: "changes",
@@ -284,7 +285,7 @@ export class Topics {
         ...unset.map((key) => ({ key, operation: ConfigOperation.DELETE })),
         ...Object.entries(configs).map(([key, value]) => ({ key, value })),
       ],
-      dryRun,
+      ...modeFields,
       includePlan: true,
     });
     return { topic: toDefinition(response), plan: fromWirePlan(response.plan) };
@@ -326,15 +327,15 @@ export class Topics {
   /**
    * Deletes all partitions of a topic, with their records and cursors.
    *
-   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @param mode Pass "dry_run" to preview the change, and then its result to apply it.
    * @returns What the deletion changed, or would change.
    * @throws {ProglogError} `not_found` if the topic does not exist.
    */
-  async delete(name: string, mode: Mode = "do"): Promise<Plan> {
+  async delete(name: string, mode: ChangeMode = "do"): Promise<Plan> {
     checkArgumentCount("topics.delete()", arguments, ["name", "mode"]);
     const response = await this.#callLeader(Logs.method.delete, {
       name: nonEmptyText(name, "name"),
-      dryRun: isDryRun(mode),
+      ...toModeFields(mode),
       wholeTopic: true,
     });
     return fromWirePlan(response.plan);

@@ -8,6 +8,7 @@ import { TAG_NODE_ID } from "../../../../core/membership/node_view.ts";
 import type { Host } from "../../../../net/agent/host.ts";
 import type { Replica } from "../../../../core/replica/replica.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
+import { getScope } from "../../../../core/cluster/retention/plan_scope.ts";
 
 Deno.test("transferLeader() waits for a response from a restarted node before it blocks writes", async () => {
   const time = new VirtualTime();
@@ -107,6 +108,42 @@ Deno.test("removeNode() waits for a membership change that is in progress", asyn
     }),
   );
   assert.deepEqual(changes, [{ kind: "remove", id: "c" }]);
+});
+
+Deno.test("removeNode() refuses another node, or less tolerance, than its preview had", async () => {
+  const time = new VirtualTime();
+  const remove = (ids: string[], heardIds: string[], request: object) => {
+    const replica = {
+      status: () => ({
+        id: "a",
+        role: "leader",
+        configuration: {
+          members: ids.map((id) => ({ id, name: id[0], role: "voter" })),
+        },
+        configurationIndex: 7,
+        commitIndex: 7,
+        followers: heardIds.map((id) => ({ id, isHeard: true, silentMs: 0 })),
+      }),
+      changeMembership: () => Promise.resolve({ ok: true }),
+    };
+    return time.settled(
+      removeNode(replica, { node: "d", living: "removed", ...request }, {
+        host: { clock: time, scheduler: time },
+        getLiveness: () => ({ leaving: new Set() }),
+        amend: (plan) => plan,
+      }),
+    );
+  };
+  const ids = ["a", "b", "c", "d1"];
+  const plan = await remove(ids, ["b", "c", "d1"], { mode: "dry_run" });
+  const request = { mode: "do", confirmed: getScope(plan) };
+  await assert.rejects(remove(["a", "b", "c", "d2"], ["b", "c"], request), {
+    details: { kind: "plan_changed", reason: "target" },
+  });
+  await assert.rejects(remove(ids, ["b", "d1"], request), {
+    details: { kind: "plan_changed", reason: "loss" },
+  });
+  assert.equal((await remove(ids, ["b", "c"], request)).member.id, "d1");
 });
 
 Deno.test("transferLeader() fails at once if the target is known to be down", async () => {

@@ -17,6 +17,7 @@ import { escapeInvisible } from "../../core/names.ts";
 import type {
   Mode,
   Plan,
+  Preview,
   ProglogClient,
   VoterSet,
 } from "../../net/client/mod.ts";
@@ -38,6 +39,12 @@ import {
   QUEUE_HOLDER,
 } from "../../core/text/vocabulary.ts";
 import { formatReaderName } from "./queue_names.ts";
+import {
+  executeConfirmed,
+  executeDirectly,
+  executePreviews,
+  type Execution,
+} from "./execution.ts";
 
 /** Adds --dry-run and --yes. */
 export function addPlanOptions<
@@ -86,17 +93,21 @@ export function readMode(command: CommandWith<DryRunValues>): Mode {
   return command.opts().dryRun ? "dry_run" : "do";
 }
 
+/** Computes the preview of a change. It makes its calls as steps of `execution`. */
+type Fetch<T> = (client: ProglogClient, execution: Execution) => Promise<T>;
+
 /**
- * Requires consent to a plan that loses something. See {@link confirm}.
+ * Requires consent to a plan that loses something, like {@link confirm}. Resolves to the
+ * execution that makes the change as its preview showed it.
  */
 export async function confirmPlan(
   command: PlanCommand,
-  fetchPlan: (client: ProglogClient) => Promise<ConfirmablePlan>,
+  fetchPlan: Fetch<ConfirmablePlan>,
   prompter: Prompter = TERMINAL_PROMPTER,
-): Promise<void> {
-  await confirmPlans(
+): Promise<Execution> {
+  return await confirmPlans(
     command,
-    async (client) => [await fetchPlan(client)],
+    async (client, execution) => [await fetchPlan(client, execution)],
     prompter,
   );
 }
@@ -107,17 +118,16 @@ export async function confirmPlan(
  */
 export async function runPlan<P extends Plan>(
   command: PlanCommand,
-  change: (client: ProglogClient, mode: Mode) => Promise<P>,
+  change: Fetch<P>,
   isDestructive: (plan: P) => boolean = () => false,
 ): Promise<void> {
   const options = readClientOptions(command);
-  await confirmPlan(command, async (client) => {
-    const plan = await change(client, "dry_run");
+  const execution = await confirmPlan(command, async (client, previews) => {
+    const plan = await change(client, previews);
     return { ...plan, isDestructive: isDestructive(plan) };
   });
-  const mode = readMode(command);
   printPlan(
-    await withClient(options, (client) => change(client, mode)),
+    await withClient(options, (client) => change(client, execution)),
     { ...options, usesStoredNames: isReplaced(command) },
   );
 }
@@ -125,12 +135,14 @@ export async function runPlan<P extends Plan>(
 /** Prompts like `confirmPlan`, once for several plans. */
 export async function confirmPlans(
   command: PlanCommand,
-  fetchPlans: (client: ProglogClient) => Promise<readonly ConfirmablePlan[]>,
+  fetchPlans: Fetch<readonly ConfirmablePlan[]>,
   prompter: Prompter = TERMINAL_PROMPTER,
-): Promise<void> {
-  await confirmChange(command, async (client) => {
+): Promise<Execution> {
+  return await confirmChange(command, async (client, execution) => {
     // A change that the server will reject loses nothing.
-    const plans = (await fetchPlans(client)).filter(({ refusal }) => !refusal);
+    const plans = (await fetchPlans(client, execution)).filter(({ refusal }) =>
+      !refusal
+    );
     if (!plans.some(needsConfirmation)) return [];
     const change = plans.length > 1 ? "make these changes" : plans[0]!.change;
     return [
@@ -148,16 +160,30 @@ export async function confirmPlans(
  */
 export async function confirmChange(
   command: PlanCommand,
-  fetchLines: (client: ProglogClient) => Promise<readonly string[]>,
+  fetchLines: Fetch<readonly string[]>,
   prompter: Prompter = TERMINAL_PROMPTER,
-): Promise<void> {
+): Promise<Execution> {
+  const { dryRun, yes } = command.opts();
+  if (dryRun || yes) return executeDirectly(readMode(command));
   const options = readClientOptions(command);
+  const previews = new Map<string, Preview>();
   await confirm(command, async () => {
-    const lines = await withClient(options, fetchLines);
+    const lines = await withClient(
+      options,
+      (client) => fetchLines(client, executePreviews(previews)),
+    );
     // A pasted command may lack the flags of the cluster that it was meant for.
     const cluster = `in the cluster at ${options.addrs.join(", ")}:`;
     return lines.length === 0 ? [] : [cluster, ...lines];
   }, prompter);
+  return executeConfirmed(
+    previews,
+    async ({ message }) =>
+      prompter.isInteractive && await askYesOrNo(prompter, [
+        `${message}.`,
+        "Also include whatever is written until the change is made?",
+      ]),
+  );
 }
 
 /**
@@ -255,7 +281,7 @@ export function throwIfRefused({ refusal, change }: Plan): void {
 }
 
 function planToJson(plan: Plan) {
-  const { refusal = null, voters, isUnchanged: _, ...rest } = plan;
+  const { refusal = null, voters, isUnchanged: _, scope: __, ...rest } = plan;
   const { before = null, after = null } = voters ?? {};
   const cursors = plan.cursors.map((change) => ({
     ...change,

@@ -5,6 +5,7 @@
 import type { AnyCommand } from "../../options/commander.ts";
 import { addClientOptions, defineCommand } from "../../options/options.ts";
 import { addPlanOptions, runPlan } from "../../shared/plan.ts";
+import type { Plan } from "../../../net/client/mod.ts";
 
 /** Creates the `proglog repair force-election` command. */
 export function forceElectionCommand(): AnyCommand {
@@ -17,7 +18,12 @@ export function forceElectionCommand(): AnyCommand {
     ],
   });
   return addPlanOptions(addClientOptions(command)).action((_, cmd) =>
-    runPlan(cmd, (client, mode) => client.forceElection(mode), () => true)
+    runPlan(
+      cmd,
+      (client, { step }) =>
+        step<Plan>("the election", (mode) => client.forceElection(mode)),
+      () => true,
+    )
   );
 }
 
@@ -33,7 +39,7 @@ export function dismissLossCommand(): AnyCommand {
   return addPlanOptions(addClientOptions(command)).action((_, cmd) =>
     runPlan(
       cmd,
-      (client, mode) => client.dismissLoss(mode),
+      (client, { mode }) => client.dismissLoss(mode),
       (plan) => plan.remarks.length > 0,
     )
   );

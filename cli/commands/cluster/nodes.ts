@@ -4,7 +4,7 @@
  */
 import { TAG_DISK } from "../../../net/agent/unfit_leader.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import type { Mode, Plan } from "../../../net/client/mod.ts";
+import type { Mode, Plan, ProglogClient } from "../../../net/client/mod.ts";
 import { type AnyCommand, Option } from "../../options/commander.ts";
 import {
   type ClusterSnapshot,
@@ -45,6 +45,7 @@ import {
   describeUnfitLeader,
   describeUnfitSuccessors,
 } from "./successors.ts";
+import type { Execution } from "../../shared/execution.ts";
 
 /** The timeout of the check of the other nodes, so that a slow one does not delay a stop. */
 const SUCCESSOR_TIMEOUT_MS = 2_000;
@@ -304,10 +305,11 @@ export function removeCommand(): AnyCommand {
       const living = cmd.opts().force ? "removed" : "refused";
       await runPlan(
         cmd,
-        async (client, mode) =>
+        async (client, { step }) =>
           await checkRemoval(
             options,
-            await client.removeNode({ node, mode, living }),
+            await step<Plan>(`node ${node}`, (mode) =>
+              client.removeNode({ node, mode, living })),
           ),
       );
       printNotice(
@@ -337,21 +339,25 @@ export function leaveCommand(): AnyCommand {
           "Cannot leave: --addr or the context lists several nodes; pass the address of one with --addr",
         );
       }
-      await confirmPlan(cmd, async (client) => {
-        const { nodeId } = await client.status();
-        return await checkRemoval(
-          options,
-          await client.leave(nodeId, "dry_run"),
-        );
-      });
-      const { plan, node } = await withClient(options, async (client) => {
+      const leave = async (client: ProglogClient, { step }: Execution) => {
         const { nodeId, nodeName } = await client.status();
-        const plan = await client.leave(nodeId, readMode(cmd));
+        const plan = await step<Plan>(
+          `node ${nodeId}`,
+          (mode) => client.leave(nodeId, mode),
+        );
         return {
           plan: await checkRemoval(options, plan),
           node: { id: nodeId, name: nodeName },
         };
-      });
+      };
+      const execution = await confirmPlan(
+        cmd,
+        async (client, previews) => (await leave(client, previews)).plan,
+      );
+      const { plan, node } = await withClient(
+        options,
+        (client) => leave(client, execution),
+      );
       if (options.json || !plan.done) {
         return printPlan(plan, { ...options, extraFields: { node } });
       }

@@ -5,8 +5,8 @@
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { addOptions, type AnyCommand } from "../../options/commander.ts";
 import type {
+  ChangeMode,
   CursorInfo,
-  Mode,
   Plan,
   ProglogClient,
   QueueInfo,
@@ -30,7 +30,6 @@ import {
   confirmPlan,
   type PlanCommand,
   printPlan,
-  readMode,
 } from "../../shared/plan.ts";
 import {
   formatStoredQueueTable,
@@ -49,6 +48,7 @@ import { describeCursor } from "../../../core/text/vocabulary.ts";
 import { formatLagAge, getLagAge } from "../../shared/cursor_lag.ts";
 import { checkAges } from "../../shared/cluster_time.ts";
 import { boundCursorAge, boundQueueAge } from "../../shared/skewed_ages.ts";
+import type { Execution } from "../../shared/execution.ts";
 
 /** Creates the `proglog cursors` command. */
 export function cursorsCommand(): AnyCommand {
@@ -144,7 +144,7 @@ function deleteCommand(): AnyCommand {
 interface CursorChange {
   readonly cursor: string;
   readonly verb: string;
-  apply(client: ProglogClient, log: string, mode: Mode): Promise<Plan>;
+  apply(client: ProglogClient, log: string, mode: ChangeMode): Promise<Plan>;
 }
 
 /** Returns the change that moves a cursor to a position, or by a distance. */
@@ -197,16 +197,17 @@ export async function changeCursor(
   },
 ): Promise<void> {
   const usesStoredNames = isReplaced(cmd);
-  const change = (client: ProglogClient, mode: Mode) => {
-    const applyTo = (log: string, mode: Mode) => apply(client, log, mode);
-    if (topic === undefined) return applyTo(log, mode);
+  const change = (client: ProglogClient, execution: Execution) => {
+    const applyTo = (log: string, { step }: Execution) =>
+      step<Plan>(`partition ${log}`, (mode) => apply(client, log, mode));
+    if (topic === undefined) return applyTo(log, execution);
     const title = usesStoredNames
       ? `cursor ${cursor} of topic ${topic}`
       : describeReader(topic, cursor, { isQueue });
     const request = { topic, partitions, cursor, title, verb, apply: applyTo };
-    return changeTopicCursor(client, request, mode);
+    return changeTopicCursor(client, request, execution);
   };
-  await confirmPlan(cmd, (client) => change(client, "dry_run"));
+  const execution = await confirmPlan(cmd, change);
   const options = readClientOptions(cmd);
   const advice = {
     log: topic === undefined ? log : undefined,
@@ -218,7 +219,7 @@ export async function changeCursor(
   const plan = await withClient(
     options,
     (client) =>
-      withTopicWarning(client, advice, () => change(client, readMode(cmd))),
+      withTopicWarning(client, advice, () => change(client, execution)),
   );
   printPlan(plan, { ...options, usesStoredNames });
 }

@@ -14,6 +14,7 @@ import type {
   LogChanges,
   LogInfo,
   Logs,
+  Plan,
 } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import {
@@ -75,6 +76,7 @@ import { toPartition } from "../../shared/partitions.ts";
 import { checkAges, readListingTimeMs } from "../../shared/cluster_time.ts";
 import { getLagAge } from "../../shared/cursor_lag.ts";
 import { boundCursorAge } from "../../shared/skewed_ages.ts";
+import type { Execution } from "../../shared/execution.ts";
 
 /** Creates the `proglog logs` command. */
 export function logsCommand(): AnyCommand {
@@ -156,8 +158,13 @@ export async function setLog(
   name: string,
   changes: LogChanges,
 ): Promise<void> {
-  await confirmPlan(cmd, async ({ logs }) => {
-    const { log, plan } = await logs.alter(name, changes, "dry_run");
+  const alter = ({ logs }: ProglogClient, { step }: Execution) =>
+    step<AlteredLog>(
+      `partition ${name}`,
+      (mode) => logs.alter(name, changes, mode),
+    );
+  const execution = await confirmPlan(cmd, async (client, previews) => {
+    const { log, plan } = await alter(client, previews);
     const hasRecords = log.nextOffset > log.lowestOffset;
     return { ...plan, isDestructive: hasRecords && mayCompactMore(changes) };
   });
@@ -175,7 +182,7 @@ export async function setLog(
         () =>
           isEmpty(changes) && readMode(cmd) === "dry_run"
             ? previewRetention(client.logs, name)
-            : client.logs.alter(name, changes, readMode(cmd)),
+            : alter(client, execution),
       ),
   );
   const { json } = options;
@@ -384,7 +391,11 @@ function deleteCommand(): AnyCommand {
   return addPlanOptions(addClientOptions(command))
     .action(async (log: string, { topic }, cmd) => {
       const method = topic ? "deleteTopic" : "delete";
-      await runPlan(cmd, ({ logs }, mode) => logs[method](log, mode));
+      await runPlan(
+        cmd,
+        ({ logs }, { step }) =>
+          step<Plan>(`topic ${log}`, (mode) => logs[method](log, mode)),
+      );
     });
 }
 

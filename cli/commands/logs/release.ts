@@ -9,8 +9,8 @@ import { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
 import type {
+  AlteredLog,
   LogInfo,
-  Mode,
   Plan,
   ProglogClient,
 } from "../../../net/client/mod.ts";
@@ -33,6 +33,7 @@ import { ignoreDenial, listUncommittedGroups } from "../copy/kafka/readers.ts";
 import { toPartition } from "../../shared/partitions.ts";
 import { describePartition } from "../../../core/text/vocabulary.ts";
 import { isReplaced } from "../../options/former_commands.ts";
+import type { Execution } from "../../shared/execution.ts";
 
 /** Maximum number of requests in flight. */
 const REQUESTS_IN_FLIGHT_MAX = 16;
@@ -65,9 +66,9 @@ export function releaseCommand(): AnyCommand {
       await warnOfWrongCounts(options);
       await runPlan(
         cmd,
-        (client, mode) =>
+        (client, execution) =>
           release(client, { names, prefix, nowMs }, {
-            mode,
+            execution,
             usesStoredNames: isReplaced(cmd),
           }),
         (plan) => plan.logs.length > 0,
@@ -88,8 +89,8 @@ interface Selection {
 async function release(
   client: ProglogClient,
   selection: Selection,
-  { mode, usesStoredNames }: {
-    readonly mode: Mode;
+  { execution: { mode, step }, usesStoredNames }: {
+    readonly execution: Execution;
     readonly usesStoredNames: boolean;
   },
 ): Promise<Plan & { readonly logs: readonly string[] }> {
@@ -101,7 +102,10 @@ async function release(
   await forEachConcurrently(changes, REQUESTS_IN_FLIGHT_MAX, async (change) => {
     const { name, label } = change;
     const labels = { [label]: "" };
-    const { plan } = await logs.alter(name, { labels }, mode);
+    const { plan } = await step<AlteredLog>(
+      `the label ${label} of ${name}`,
+      (mode) => logs.alter(name, { labels }, mode),
+    );
     const isLog = label === PAUSE_LABEL;
     const readers = isLog && plan.records > 0
       ? await describeUncommitted(client, byName.get(name)!)

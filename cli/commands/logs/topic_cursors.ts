@@ -1,9 +1,10 @@
 /** Applies the commands on cursors to all partitions of a topic. */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
-import type { Mode, Plan, ProglogClient } from "../../../net/client/mod.ts";
+import type { Plan, ProglogClient } from "../../../net/client/mod.ts";
 import { describeCursor } from "../../../core/text/vocabulary.ts";
 import { quoteName } from "../../../core/names.ts";
+import { executeDirectly, type Execution } from "../../shared/execution.ts";
 
 /** The number of requests that are in flight. */
 const CONCURRENT_REQUESTS_MAX = 16;
@@ -19,7 +20,7 @@ export interface TopicCursorChange {
   /** The change as a verb, such as "delete". */
   readonly verb: string;
   /** Changes the cursor in one log. */
-  readonly apply: (log: string, mode: Mode) => Promise<Plan>;
+  readonly apply: (log: string, execution: Execution) => Promise<Plan>;
 }
 
 /** Matches a remark that has a count but names no partition, as "this deletes 3 dead jobs". */
@@ -44,17 +45,19 @@ export async function selectByTopic(
 export async function changeTopicCursor(
   { topics }: ProglogClient,
   change: TopicCursorChange,
-  mode: Mode,
+  execution: Execution,
 ): Promise<Plan> {
   const { topic, cursor, title, verb } = change;
   const { partitions } = await topics.describe(topic, { partitions: true });
   const allLogs = partitions.filter(({ partition }) =>
     change.partitions?.includes(partition) ?? true
   ).map(({ log }) => log);
+  const isDryRun = execution.mode === "dry_run";
+  const check = isDryRun ? execution : executeDirectly("dry_run");
   const plans = new Map<string, Plan>();
   await forEachConcurrently(allLogs, CONCURRENT_REQUESTS_MAX, async (log) => {
     try {
-      plans.set(log, await change.apply(log, "dry_run"));
+      plans.set(log, await change.apply(log, check));
     } catch (error) {
       const lacksCursor = isProglogError(error, "not_found") &&
         error.details["cursor"] !== undefined;
@@ -68,7 +71,7 @@ export async function changeTopicCursor(
     } on topic "${topic}"`;
     throw new ProglogError("not_found", message);
   }
-  if (mode === "do") await applyAll(change, { logs, plans });
+  if (!isDryRun) await applyAll(change, execution, { logs, plans });
   const missingCount = allLogs.length - logs.length;
   const remarks = mergeRemarks(partitions, plans);
   return {
@@ -104,6 +107,7 @@ function mergeRemarks(
 /** Applies a change to each log, and replaces its plan. An error says how far it got. */
 async function applyAll(
   { apply }: TopicCursorChange,
+  execution: Execution,
   { logs, plans }: {
     readonly logs: readonly string[];
     readonly plans: Map<string, Plan>;
@@ -111,7 +115,7 @@ async function applyAll(
 ): Promise<void> {
   try {
     await forEachConcurrently(logs, CONCURRENT_REQUESTS_MAX, async (log) => {
-      plans.set(log, await apply(log, "do"));
+      plans.set(log, await apply(log, execution));
     });
   } catch (cause) {
     if (!isProglogError(cause)) throw cause;

@@ -14,8 +14,10 @@ import type {
   LogInfo,
   Plan,
   ProglogClient,
+  TopicErasureOptions,
   TopicTrimOptions,
   TrimOptions,
+  TrimResult,
 } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
@@ -38,13 +40,13 @@ import {
   omitRemark,
   type PlanCommand,
   printPlan,
-  readMode,
 } from "../../shared/plan.ts";
 import { printWithheldNotice } from "../../shared/withheld.ts";
 import { futureTimeError, parseTime } from "../../text/times.ts";
 import { type Parsed, parseWholeNumber } from "../../text/units.ts";
 import { isReplaced } from "../../options/former_commands.ts";
 import { cutoffOption } from "../../shared/time_options.ts";
+import type { Execution } from "../../shared/execution.ts";
 
 /** The result from one server, with the field names of the JSON output. */
 interface ServerTrimResult {
@@ -67,19 +69,23 @@ export function trimCommand(): AnyCommand {
       topicOption("topic to trim: all partitions, before a time or latest"),
     )
     .action(async ({ log, topic, before }, cmd) => {
-      if (topic === undefined) return await trimLog(cmd, log, before);
+      if (topic === undefined) {
+        await trimLog(cmd, log, before);
+        return;
+      }
       if (before !== "latest" && !(before instanceof Date)) {
         return cmd.error(
           `--topic requires a time in --before, or latest, because each partition has its own offsets; to trim partition N before an offset, use \`proglog topics trim ${topic} --partition N\``,
         );
       }
-      await confirmPlan(
+      const options = { topic, before } as const;
+      const execution = await confirmPlan(
         cmd,
-        (client) => client.topic(topic).trim({ before, mode: "dry_run" }),
+        (client, previews) => requestTopicTrim(client, previews, options),
       );
       await withClient(
         readClientOptions(cmd),
-        (client) => trimTopic(client, cmd, topic, { before }),
+        (client) => trimTopic(client, cmd, execution, options),
       );
     });
 }
@@ -97,14 +103,14 @@ export function beforeOption() {
 /**
  * Confirms the trim of one log, applies it, and prints the result from each server.
  * `planErasure` previews the erasure of results that the caller runs afterwards, so that
- * one prompt covers both.
+ * one prompt covers both. Resolves to the execution for that erasure.
  */
 export async function trimLog(
   command: PlanCommand,
   log: string,
   before: TrimOptions["before"],
-  planErasure?: (client: ProglogClient) => Promise<Plan>,
-): Promise<void> {
+  planErasure?: (client: ProglogClient, previews: Execution) => Promise<Plan>,
+): Promise<Execution> {
   const options = readClientOptions(command);
   // The end is read once, so that records appended after the prompt are kept.
   const request = {
@@ -113,29 +119,59 @@ export async function trimLog(
       ? await withClient(options, (client) => findLatest(client, log))
       : before,
   };
-  const mode = readMode(command);
   const amend = (plan: Plan): Plan =>
     planErasure ? omitRemark(plan, RESULTS_REMAIN_REMARK) : plan;
-  const preview = async (client: ProglogClient): Promise<Plan> =>
-    amend((await client.trim({ ...request, mode: "dry_run" })).plan);
+  const trim = async (client: ProglogClient, { step }: Execution) => {
+    const result = await step<TrimResult>(
+      `partition ${log}`,
+      (mode) => client.trim({ ...request, mode }),
+    );
+    return { ...result, plan: amend(result.plan) };
+  };
   const style = { ...options, usesStoredNames: isReplaced(command) };
   const advice = {
     log: unlessPartition(command, log),
     command: `proglog topics trim ${log} --before TIME`,
   };
-  await withClient(
+  return await withClient(
     options,
     (client) =>
       withTopicWarning(client, advice, async () => {
-        await confirmPlans(command, async (client) => [
-          await preview(client),
-          ...planErasure
-            ? [{ ...await planErasure(client), isDestructive: true }]
-            : [],
-        ]);
-        if (mode === "do") await trimAllServers(client, style, request, amend);
-        else printPlan(await preview(client), style);
+        const execution = await confirmPlans(
+          command,
+          async (client, previews) => [
+            (await trim(client, previews)).plan,
+            ...planErasure
+              ? [{
+                ...await planErasure(client, previews),
+                isDestructive: true,
+              }]
+              : [],
+          ],
+        );
+        if (execution.mode === "do") {
+          await trimAllServers(client, style, (server) =>
+            trim(server, execution));
+        } else printPlan((await trim(client, execution)).plan, style);
+        return execution;
       }),
+  );
+}
+
+/** A trim of all partitions of a topic, or an erasure of its results. */
+type TopicTrim<Options> = Omit<Options, "mode"> & { readonly topic: string };
+
+/** Sends a trim of a topic, and returns its plan. */
+export function requestTopicTrim(
+  client: ProglogClient,
+  { step }: Execution,
+  { topic, ...options }:
+    | TopicTrim<TopicTrimOptions>
+    | TopicTrim<TopicErasureOptions>,
+): Promise<Plan> {
+  return step<Plan>(
+    `topic ${topic}`,
+    (mode) => client.topic(topic).trim({ ...options, mode }),
   );
 }
 
@@ -143,13 +179,11 @@ export async function trimLog(
 export async function trimTopic(
   client: ProglogClient,
   command: PlanCommand,
-  name: string,
-  options: Omit<TopicTrimOptions, "mode">,
+  execution: Execution,
+  options: TopicTrim<TopicTrimOptions>,
 ): Promise<void> {
-  const plan = await client.topic(name).trim({
-    ...options,
-    mode: readMode(command),
-  });
+  const name = options.topic;
+  const plan = await requestTopicTrim(client, execution, options);
   printPlan(plan, {
     json: command.opts().json,
     usesStoredNames: isReplaced(command),
@@ -187,6 +221,7 @@ function warnOfWithheld(
  * others.
  */
 const PERMANENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
+  "conflict",
   "invalid_argument",
   "not_found",
   "offset_out_of_range",
@@ -200,8 +235,7 @@ const PERMANENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
 async function trimAllServers(
   client: ProglogClient,
   options: ClientOptions & { readonly usesStoredNames: boolean },
-  request: Pick<TrimOptions, "log" | "before">,
-  amend: (plan: Plan) => Plan,
+  trim: (server: ProglogClient) => Promise<TrimResult>,
 ): Promise<void> {
   const trimmed: ServerTrimResult[] = [];
   let plan: Plan | undefined;
@@ -210,12 +244,9 @@ async function trimAllServers(
   for (const { id, rpcAddr } of servers) {
     const addrs = servers.length === 1 ? options.addrs : [rpcAddr];
     try {
-      const response = await withClient(
-        { ...options, addrs },
-        (server) => server.trim(request),
-      );
+      const response = await withClient({ ...options, addrs }, trim);
       // Keep the first plan: later servers find the records already deleted.
-      if (response.plan.done) plan ??= amend(response.plan);
+      if (response.plan.done) plan ??= response.plan;
       if (servers.length > 1 && response.address !== rpcAddr) {
         failedIds.push(id);
         printNotice(

@@ -12,8 +12,8 @@ import {
 import { isProglogError } from "../../../core/errors.ts";
 import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
 import type {
+  ChangeMode,
   JobChanges,
-  Mode,
   Plan,
   ProglogClient,
   SkippedJob,
@@ -33,7 +33,6 @@ import {
   confirmPlans,
   localPlan,
   printPlan,
-  readMode,
 } from "../../shared/plan.ts";
 import { letterOption } from "./queue_jobs.ts";
 import {
@@ -63,6 +62,7 @@ import {
   valueSchemaOption,
 } from "../records/schema_options.ts";
 import { encodeCorrection } from "./job_schemas.ts";
+import type { Execution } from "../../shared/execution.ts";
 
 const SKIPPED_SHOWN_MAX = 20;
 /** The time between notices while `--all` selects jobs. Old ones take milliseconds each. */
@@ -77,7 +77,7 @@ interface JobAction {
   apply(
     client: ProglogClient,
     selection: LogSelection,
-    mode: Mode,
+    mode: ChangeMode,
   ): Promise<JobChanges>;
   /** Returns the lines of the plan that describe the effects of the change. */
   describeEffects(changes: JobChanges, pause: Pause): string[];
@@ -251,10 +251,10 @@ async function changeJobs(
         pause: toPause([info]),
       });
     }
-    await confirmPlans(command, async () => {
+    const execution = await confirmPlans(command, async (_, previews) => {
       const plans: ConfirmablePlan[] = [];
       for (const change of selected) {
-        const changes = await action.apply(client, change.selection, "dry_run");
+        const changes = await requestChange(client, change, previews);
         // A retry loses only a running attempt, or the due times of delayed jobs.
         const isDestructive = changes.changed.some(({ state }) =>
           action.name === "discard" || all === "delayed" || state === "running"
@@ -267,7 +267,7 @@ async function changeJobs(
     // A job that is left in one partition must not keep the others from changing.
     const problems: string[] = [];
     for (const change of selected) {
-      problems.push(...await applyChange(client, change));
+      problems.push(...await applyChange(client, change, execution));
     }
     if (all === "dead") {
       problems.push(...describeUnlisted(queues, action.name));
@@ -292,16 +292,28 @@ function toPause(queues: readonly { readonly isPaused: boolean }[]): Pause {
   return count === queues.length ? "all" : "some";
 }
 
+/** Sends a change as a step of an execution. */
+function requestChange(
+  client: ProglogClient,
+  { action, selection, title }: JobChange,
+  { step }: Execution,
+): Promise<JobChanges> {
+  return step<JobChanges>(
+    `${title} in ${selection.log}`,
+    (mode) => action.apply(client, selection, mode),
+  );
+}
+
 /** Applies and prints a change. Returns the messages about jobs that it failed to change. */
 async function applyChange(
   client: ProglogClient,
   change: JobChange,
+  execution: Execution,
 ): Promise<string[]> {
-  const { command, selection, action } = change;
+  const { command, selection } = change;
   const { all, json, topic } = command.opts();
-  const mode = readMode(command);
-  const changes = await action.apply(client, selection, mode);
-  const plan = toPlan(changes, { ...change, done: mode === "do" });
+  const changes = await requestChange(client, change, execution);
+  const plan = toPlan(changes, { ...change, done: execution.mode === "do" });
   const { changed, skipped } = changes;
   const extraFields = {
     jobs: toPlainJson(changed),

@@ -40,6 +40,7 @@ import { withArchiveTimeout } from "./archive_timeout.ts";
 import { formatLostRanges } from "./verify.ts";
 import { listQueues } from "../../shared/queue_table.ts";
 import { formatHold } from "./storage_status.ts";
+import type { Execution } from "../../shared/execution.ts";
 
 /** The leader examines the stored copies of a pack, but not the block caches of the nodes. */
 const CACHE_NOTICE =
@@ -66,11 +67,18 @@ export function acceptLossCommand(): AnyCommand {
       await usePartitionLog(cmd);
       const { dryRun, log } = cmd.opts();
       const scope = log === undefined ? {} : { log };
-      await confirmChange(cmd, async (client) => {
-        const loss = await client.storage.acceptLoss({
-          ...scope,
-          dryRun: true,
-        });
+      const accept = async (
+        { storage }: ProglogClient,
+        { step }: Execution,
+      ) => {
+        const { scope: _scope, ...loss } = await step<AcceptedLoss>(
+          "the lost records",
+          (mode) => storage.acceptLoss({ ...scope, mode }),
+        );
+        return loss;
+      };
+      const execution = await confirmChange(cmd, async (client, previews) => {
+        const loss = await accept(client, previews);
         return loss.lostRangeCount === 0 ? [] : [
           ...await describeLostRanges(client, loss),
           ...await describeAffectedQueues(client, loss),
@@ -88,7 +96,7 @@ export function acceptLossCommand(): AnyCommand {
         const loss = await withTopicWarning(
           client,
           advice,
-          () => client.storage.acceptLoss({ ...scope, dryRun }),
+          () => accept(client, execution),
         );
         if (options.json) {
           return printJson(toPlainJson({ ...loss, done: !dryRun }));

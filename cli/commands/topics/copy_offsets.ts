@@ -3,8 +3,8 @@ import { partitionLogName } from "../../../core/cluster/topics/topic_rules.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import type {
+  ChangeMode,
   GroupResetResult,
-  Mode,
   OffsetMove,
   PartitionOffset,
   Plan,
@@ -18,6 +18,7 @@ import {
   listCursorReaders,
   type ReaderFilter,
 } from "./readers.ts";
+import type { Execution } from "../../shared/execution.ts";
 
 /** The target, the source and the partitions of a copy. `kind` is that of the target. */
 interface CopyRequest extends ReaderFilter {
@@ -39,7 +40,7 @@ interface TopicOffset extends PartitionOffset {
 export async function copyOffsets(
   client: ProglogClient,
   request: CopyRequest,
-  mode: Mode,
+  { step }: Execution,
 ): Promise<GroupResetResult> {
   const { name, from, topic: topics, partition: numbers } = request;
   const sourceCursor = await findCursorReader(client, from, { topic: topics });
@@ -75,9 +76,13 @@ export async function copyOffsets(
   const plans: Plan[] = [];
   for (const { topic, partition, offset } of offsets) {
     const reset = { topics: [topic], partitions: [partition], offset };
-    const result = kind === "group"
-      ? await client.groups.reset(name, reset, mode)
-      : await setCursor(client, name, { topic, partition, offset }, mode);
+    const result = await step<Pick<GroupResetResult, "plan" | "moves">>(
+      `partition ${partition} of topic ${topic}`,
+      (mode) =>
+        kind === "group"
+          ? client.groups.reset(name, reset, mode)
+          : setCursor(client, name, { topic, partition, offset }, mode),
+    );
     moves.push(...result.moves);
     plans.push(result.plan);
   }
@@ -112,14 +117,17 @@ async function setCursor(
   { cursors }: ProglogClient,
   cursor: string,
   { topic, partition, offset }: TopicOffset,
-  mode: Mode,
+  mode: ChangeMode,
 ): Promise<Pick<GroupResetResult, "plan" | "moves">> {
   const position = { log: partitionLogName(topic, partition), cursor, offset };
   const plan = await cursors.reset(position, mode).catch(async (error) => {
-    if (!isProglogError(error, "not_found")) throw error;
+    // A confirmed plan moves a cursor that existed.
+    if (!isProglogError(error, "not_found") || typeof mode !== "string") {
+      throw error;
+    }
     if (mode === "do") await cursors.put(position);
     return localPlan("", mode, ["the reset creates the cursor"]);
   });
-  const fromOffset = plan.cursors[0]?.fromOffset;
-  return { plan, moves: [{ topic, partition, fromOffset, toOffset: offset }] };
+  const { fromOffset, toOffset = offset } = plan.cursors[0] ?? {};
+  return { plan, moves: [{ topic, partition, fromOffset, toOffset }] };
 }

@@ -2,8 +2,9 @@
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import type {
+  DeletedGroups,
   GroupFilter,
-  Mode,
+  GroupResetResult,
   ProglogClient,
 } from "../../../net/client/mod.ts";
 import { toCursorName } from "../../../net/group_cursor_names.ts";
@@ -66,6 +67,7 @@ import {
 import { formatConfigs } from "./topic_output.ts";
 import { checkAges, readClusterTimeMs } from "../../shared/cluster_time.ts";
 import { boundGroupAges } from "../../shared/skewed_ages.ts";
+import type { Execution } from "../../shared/execution.ts";
 
 /** Creates the `proglog groups` command. */
 export function groupsCommand(): AnyCommand {
@@ -245,27 +247,31 @@ function resetCommand(): AnyCommand {
         ...(topic !== undefined && { topics: topic }),
         ...(partition !== undefined && { partitions: partition }),
       };
-      const reset = (client: ProglogClient, mode: Mode) => {
+      const reset = (client: ProglogClient, execution: Execution) => {
         if ("from" in request) {
           return copyOffsets(
             client,
             { ...values, name, from: request.from },
-            mode,
+            execution,
           );
         }
-        return "by" in request
-          ? client.groups.shift(name, request, mode)
-          : client.groups.reset(name, request, mode);
+        return execution.step<GroupResetResult>(
+          `group ${name}`,
+          (mode) =>
+            "by" in request
+              ? client.groups.shift(name, request, mode)
+              : client.groups.reset(name, request, mode),
+        );
       };
-      await confirmChange(cmd, async (client) => {
-        const result = await reset(client, "dry_run");
+      const execution = await confirmChange(cmd, async (client, previews) => {
+        const result = await reset(client, previews);
         // Like that of a cursor, a rewind only repeats records.
         if (result.plan.refusal || result.skippedRecords === 0) return [];
         return [...formatReset(result), `Reset group ${quoteName(name)}?`];
       });
       const result = await withClient(
         options,
-        (client) => reset(client, readMode(cmd)),
+        (client) => reset(client, execution),
       );
       const { plan, ...effect } = result;
       const { done, refusal, remarks } = plan;
@@ -327,14 +333,19 @@ function deleteCommand(): AnyCommand {
         const permission = toViewPermission("group", values.prefix);
         await warnIfFiltered(options, [permission], "selection");
       }
-      await confirmChange(cmd, async ({ groups }) => {
-        const result = await groups.delete(filter, "dry_run");
+      const remove = ({ groups }: ProglogClient, { step }: Execution) =>
+        step<DeletedGroups>(
+          "the groups",
+          (mode) => groups.delete(filter, mode),
+        );
+      const execution = await confirmChange(cmd, async (client, previews) => {
+        const result = await remove(client, previews);
         if (result.deletedCount === 0) return [];
         return [...formatDeletion(result, { done: false }), "Delete?"];
       });
-      const result = await withClient(
+      const { scope: _scope, ...result } = await withClient(
         options,
-        ({ groups }) => groups.delete(filter, readMode(cmd)),
+        (client) => remove(client, execution),
       );
       const done = !values.dryRun;
       if (options.json) printJson(toJson({ done, ...result }));

@@ -29,6 +29,7 @@ import {
 } from "../../shared/plan.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { formatCommand } from "../../text/command_line.ts";
+import { executeDirectly, type Execution } from "../../shared/execution.ts";
 
 /** Declares a subcommand that changes the topics in its arguments or in --prefix. */
 export function defineChangeCommand(...args: Parameters<typeof defineCommand>) {
@@ -39,9 +40,13 @@ export function defineChangeCommand(...args: Parameters<typeof defineCommand>) {
 /** A change to one topic. */
 interface TopicChange {
   /** Returns the plan of a dry run. */
-  preview(client: ProglogClient, name: string): Promise<ConfirmablePlan>;
+  preview(
+    client: ProglogClient,
+    name: string,
+    previews: Execution,
+  ): Promise<ConfirmablePlan>;
   /** Applies the change, unless --dry-run is set, and prints the result. */
-  run(client: ProglogClient, name: string): Promise<void>;
+  run(client: ProglogClient, name: string, execution: Execution): Promise<void>;
 }
 
 /** Confirms and runs a command that `defineChangeCommand` has declared. */
@@ -64,23 +69,34 @@ export async function changeTopics(
   }
   await withClient(options, async (client) => {
     if (args.length === 1) {
-      await confirmPlan(command, () => preview(client, args[0]!));
-      return await run(client, args[0]!);
+      const execution = await confirmPlan(
+        command,
+        (_, previews) => preview(client, args[0]!, previews),
+      );
+      return await run(client, args[0]!, execution);
     }
     const names = prefix === undefined
       ? [...new Set(args)]
       : await selectByPrefix(client, prefix, command.name());
     const plans: ConfirmablePlan[] = [];
     let doneCount = 0;
-    try {
+    const previewAll = async (previews: Execution) => {
       for (const name of names) {
-        const plan = await preview(client, name);
+        const plan = await preview(client, name, previews);
         throwIfRefused(plan);
         plans.push(plan);
       }
-      await confirmPlans(command, () => Promise.resolve(plans));
+      return plans;
+    };
+    try {
+      const execution = await confirmPlans(
+        command,
+        (_, previews) => previewAll(previews),
+      );
+      // Even without a confirmation, one topic's rejection leaves the others unchanged.
+      if (plans.length === 0) await previewAll(executeDirectly("dry_run"));
       for (const name of names) {
-        await run(client, name);
+        await run(client, name, execution);
         doneCount += 1;
       }
     } catch (cause) {

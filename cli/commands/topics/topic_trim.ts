@@ -1,7 +1,6 @@
 /** `proglog topics trim`: deletes the oldest records of topics, and erases results of jobs. */
 import { NO_RECORDS_REMARK } from "../../../core/cluster/retention/plan.ts";
 import type {
-  Mode,
   Plan,
   ProglogClient,
   TopicTrimOptions,
@@ -17,17 +16,22 @@ import {
   omitRemark,
   type PlanCommand,
   printPlan,
-  readMode,
   runPlan,
 } from "../../shared/plan.ts";
 import { partitionOption } from "../../shared/topic_option.ts";
-import { beforeOption, trimLog, trimTopic } from "../logs/trim.ts";
+import {
+  beforeOption,
+  requestTopicTrim,
+  trimLog,
+  trimTopic,
+} from "../logs/trim.ts";
 import { warnIfBackupStalled } from "./backup_warning.ts";
 import {
   changeTopics,
   defineChangeCommand,
   findLog,
 } from "./topic_selection.ts";
+import type { Execution } from "../../shared/execution.ts";
 
 /** Creates the `proglog topics trim` command. */
 export function topicTrimCommand(): AnyCommand {
@@ -60,8 +64,14 @@ export function topicTrimCommand(): AnyCommand {
         if (names.length !== 1) {
           cmd.error("--erase-result-of requires exactly one topic");
         }
-        const erase = (client: ProglogClient, mode: Mode): Promise<Plan> =>
-          client.topic(names[0]!).trim({ eraseResultOf, mode });
+        const erase = (
+          client: ProglogClient,
+          execution: Execution,
+        ): Promise<Plan> =>
+          requestTopicTrim(client, execution, {
+            topic: names[0]!,
+            eraseResultOf,
+          });
         return await runPlan(cmd, erase, () => true);
       }
       if (before === undefined) {
@@ -71,20 +81,26 @@ export function topicTrimCommand(): AnyCommand {
       const isTime = before === "latest" || before instanceof Date;
       if (!isTime || partition !== undefined) {
         const planErasure = eraseResults
-          ? (client: ProglogClient) =>
-            requestErasure(client, names[0]!, "dry_run")
+          ? (client: ProglogClient, previews: Execution) =>
+            requestErasure(client, names[0]!, previews)
           : undefined;
-        await trimLog(cmd, await findLog(cmd, partition), before, planErasure);
-        if (eraseResults) await eraseDeletedResults(cmd, names[0]!);
+        const execution = await trimLog(
+          cmd,
+          await findLog(cmd, partition),
+          before,
+          planErasure,
+        );
+        if (eraseResults) await eraseDeletedResults(cmd, names[0]!, execution);
         return;
       }
       const options: TopicTrimOptions = { before, eraseResults };
       await changeTopics(cmd, {
-        preview: async (client, name) => ({
-          ...await client.topic(name).trim({ ...options, mode: "dry_run" }),
+        preview: async (client, topic, previews) => ({
+          ...await requestTopicTrim(client, previews, { ...options, topic }),
           isDestructive: eraseResults === true,
         }),
-        run: (client, name) => trimTopic(client, cmd, name, options),
+        run: (client, topic, execution) =>
+          trimTopic(client, cmd, execution, { ...options, topic }),
       });
     });
 }
@@ -93,11 +109,12 @@ export function topicTrimCommand(): AnyCommand {
 async function eraseDeletedResults(
   command: PlanCommand,
   name: string,
+  execution: Execution,
 ): Promise<void> {
   const options = readClientOptions(command);
   const plan = await withClient(
     options,
-    (client) => requestErasure(client, name, readMode(command)),
+    (client) => requestErasure(client, name, execution),
   );
   // The JSON output is the one object that the trim has printed.
   if (!options.json) printPlan(plan, options);
@@ -107,8 +124,11 @@ async function eraseDeletedResults(
 async function requestErasure(
   client: ProglogClient,
   name: string,
-  mode: Mode,
+  execution: Execution,
 ): Promise<Plan> {
-  const plan = await client.topic(name).trim({ eraseResults: true, mode });
+  const plan = await requestTopicTrim(client, execution, {
+    topic: name,
+    eraseResults: true,
+  });
   return omitRemark(plan, NO_RECORDS_REMARK);
 }

@@ -4,8 +4,9 @@ import { findIgnoredConfigs } from "../../../core/cluster/logs/ignored_configs.t
 import { PAUSE_LABEL } from "../../../core/cluster/logs/retention_pause.ts";
 import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
 import type {
+  AlteredLog,
+  ChangedTopic,
   LogInfo,
-  Mode,
   Plan,
   ProglogClient,
   TopicInfo,
@@ -82,6 +83,7 @@ import {
   readListingTimeMs,
   warnOfWrongCounts,
 } from "../../shared/cluster_time.ts";
+import type { Execution } from "../../shared/execution.ts";
 
 const GROWTH_EFFECT =
   "existing records do not move, so new records of a key may go to another partition";
@@ -279,13 +281,21 @@ function setCommand(): AnyCommand {
       cmd.error("specify at least one setting");
     }
     // The labels of a topic are those of its partition 0.
-    const set = async (client: ProglogClient, name: string, mode: Mode) => {
-      const result = await client.topics.set(
-        name,
-        changes,
-        keys.length > 0 ? mode : "dry_run",
+    const set = async (
+      client: ProglogClient,
+      name: string,
+      { step }: Execution,
+    ) => {
+      const result = await step<ChangedTopic>(
+        `topic ${name}`,
+        (mode) =>
+          client.topics.set(name, changes, keys.length > 0 ? mode : "dry_run"),
       );
-      const altered = labels && await client.logs.alter(name, { labels }, mode);
+      const altered = labels &&
+        await step<AlteredLog>(
+          `the labels of topic ${name}`,
+          (mode) => client.logs.alter(name, { labels }, mode),
+        );
       if (keys.length === 0) return { ...result, ...altered };
       const { isUnchanged: _, ...plan } = result.plan;
       return altered && !altered.plan.isUnchanged
@@ -293,16 +303,16 @@ function setCommand(): AnyCommand {
         : result;
     };
     await changeTopics(cmd, {
-      async preview(client, name) {
-        const { topic, plan } = await set(client, name, "dry_run");
+      async preview(client, name, previews) {
+        const { topic, plan } = await set(client, name, previews);
         const compactsMore = labels && mayCompactMore({ labels }) ||
           affectsCompaction(keys) && isCompacted(topic.configs);
         const isDestructive = compactsMore &&
           (await client.topics.describe(name)).recordCount > 0;
         return { ...plan, isDestructive };
       },
-      async run(client, name) {
-        const { topic, plan } = await set(client, name, readMode(cmd));
+      async run(client, name, execution) {
+        const { topic, plan } = await set(client, name, execution);
         findIgnoredConfigs(Object.keys(changes.configs), topic.configs).forEach(
           printNotice,
         );
@@ -363,13 +373,13 @@ function deleteCommand(): AnyCommand {
   }).action(async (names, { json }, cmd) => {
     await warnIfBackupStalled(readClientOptions(cmd));
     await changeTopics(cmd, {
-      async preview(client, name) {
-        const plan = await deleteTopic(client, name, "dry_run");
+      async preview(client, name, previews) {
+        const plan = await deleteTopic(client, name, previews);
         const schedules = await formatScheduleIds(client, name);
         return { ...plan, isDestructive: schedules !== undefined };
       },
-      async run(client, name) {
-        const plan = await deleteTopic(client, name, readMode(cmd));
+      async run(client, name, execution) {
+        const plan = await deleteTopic(client, name, execution);
         printPlan(plan, { json, extraFields: { name } });
       },
     });
@@ -386,10 +396,13 @@ function deleteCommand(): AnyCommand {
 async function deleteTopic(
   client: ProglogClient,
   name: string,
-  mode: Mode,
+  { step }: Execution,
 ): Promise<Plan> {
   const ids = await formatScheduleIds(client, name);
-  const plan = await client.topics.delete(name, mode);
+  const plan = await step<Plan>(
+    `topic ${name}`,
+    (mode) => client.topics.delete(name, mode),
+  );
   if (ids === undefined) return plan;
   const remark = `the deletion includes these schedules: ${ids}`;
   return { ...plan, remarks: [...plan.remarks, remark] };

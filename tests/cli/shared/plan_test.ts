@@ -5,6 +5,7 @@ import { addClientOptions } from "../../../cli/options/options.ts";
 import { addPlanOptions, confirmPlan } from "../../../cli/shared/plan.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { Plan } from "../../../net/client/mod.ts";
+import { MAIL, produce, withJobsLog } from "../../support/queue_fixture.ts";
 
 const EMPTY_PLAN: Plan = {
   change: "delete log payments",
@@ -103,6 +104,43 @@ Deno.test("confirmPlan() asks before a cursor skips records or is deleted", asyn
     toCursorPlan("delete", { toOffset: 10, repeated: 0 }),
   ];
   for (const plan of plans) assert.match(await runPrompt({ plan }), /billing/);
+});
+
+/** Deletes a topic as a command does. Each question first appends a record, and then gets a reply. */
+async function deleteBusyTopic({ client, address }, replies: string[]) {
+  const command = addPlanOptions(addClientOptions(new Command("delete")));
+  command.parse(["--insecure", "--addr", address], { from: "user" });
+  const remove = (_, { step }) =>
+    step("the topic", (mode) => client.topics.delete(MAIL.log, mode));
+  const prompt = async () => {
+    await produce(client, ["new"]);
+    return replies.shift();
+  };
+  await produce(client, ["old"]);
+  const prompter = { isInteractive: true, prompt };
+  return await remove(client, await confirmPlan(command, remove, prompter));
+}
+
+Deno.test("confirmPlan() asks again before a change includes new records", () =>
+  withJobsLog(async (running) => {
+    await assert.rejects(
+      deleteBusyTopic(running, ["y", "n"]),
+      ({ details }) => details.kind === "plan_changed",
+    );
+    assert.equal((await deleteBusyTopic(running, ["y", "y"])).records, 6);
+  }));
+
+Deno.test("confirmPlan() refuses a step that its preview did not have", async () => {
+  const command = addPlanOptions(addClientOptions(new Command("delete")));
+  command.parse(["--insecure"], { from: "user" });
+  const { step } = await confirmPlan(
+    command,
+    (_, { step }) => step("partition 0", () => Promise.resolve(EMPTY_PLAN)),
+  );
+  await assert.rejects(
+    step("partition 1", () => assert.fail("the step ran")),
+    ({ details }) => details.kind === "plan_changed",
+  );
 });
 
 function toCursorPlan(verb: string, fields: Partial<typeof CURSOR>): Plan {

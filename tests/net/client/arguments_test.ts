@@ -82,7 +82,7 @@ const ROWS: readonly Row[] = [
   [
     "an object as the mode",
     (client, untyped) => client.logs.delete("a", untyped({ dryRun: true })),
-    'Invalid mode: expected "do" or "dry_run", got an object',
+    'Invalid mode: expected "do", "dry_run", or the result of a dry run, which has a `scope`, got an object',
   ],
   [
     "a log without a name",

@@ -43,6 +43,10 @@ export function listCalls(archive = "file:///archive") {
     "createClient": { args: [{ addrs: ["127.0.0.1:1"] }] },
     "decodeJson": { args: [{ value: "1" }] },
     "decodeRecords": { args: [new Uint8Array(0)] },
+    "includeNewRecords": {
+      args: [{}],
+      unchecked: "the call that receives its result checks it",
+    },
     "isProglogError": { args: [{}], unchecked: "it accepts any value" },
     "outcomeOf": {
       args: [{ details: {} }],

@@ -1,6 +1,7 @@
 /** Tests the remarks of a change to a cursor in several partitions. */
 import assert from "node:assert/strict";
 import { changeTopicCursor } from "../../../../cli/commands/logs/topic_cursors.ts";
+import { executeDirectly } from "../../../../cli/shared/execution.ts";
 
 Deno.test("changeTopicCursor() keeps the count of each partition", async () => {
   const partitions = [
@@ -15,7 +16,7 @@ Deno.test("changeTopicCursor() keeps the count of each partition", async () => {
   const { remarks } = await changeTopicCursor(
     client as never,
     change as never,
-    "dry_run",
+    executeDirectly("dry_run"),
   );
   assert.deepEqual(remarks, [
     "partition 0: this deletes 1 dead job",

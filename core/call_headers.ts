@@ -35,3 +35,6 @@ export const CREDENTIAL = "proglog-credential";
 export const FEATURE_LEVEL_MAX = "proglog-feature-level-max";
 /** The trailer of a request that raised the feature level, or would in a dry run. */
 export const FEATURE_LEVEL_RAISE = "proglog-feature-level-raise";
+
+/** The stamp that orders a write after the earlier ones of its client. */
+export const WRITE_FENCE = "proglog-write-fence";

@@ -151,6 +151,7 @@ export type ErrorKind =
   | "silent"
   | "spawn"
   | "spill_failed"
+  | "stale_stamp"
   | "state_missing"
   | "stdout_closed"
   | "subscribed_again"

@@ -301,6 +301,8 @@ export const STREAMS_MAX = 6_144;
  * cannot starve the others. It equals the limit per connection.
  */
 export const STREAMS_PER_SUBJECT_MAX = 4_096;
+/** Maximum number of clients whose write epochs a leader holds before it starts a new table. */
+export const FENCED_CLIENTS_MAX = 50_000;
 /** Maximum number of live readers of HTTP streams per node. */
 export const LIVE_READERS_MAX = 12_288;
 /** Maximum number of live readers of HTTP streams per subject. */

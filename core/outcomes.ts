@@ -55,6 +55,8 @@ export function isRetriable(
   if (sender === "node" && `${details["kind"]}`.startsWith("feature_")) {
     return false;
   }
+  // Only the client can stamp its write again.
+  if (sender === "node" && details["kind"] === "stale_stamp") return false;
   return RETRIED_BY[code]?.includes(sender) ?? false;
 }
 

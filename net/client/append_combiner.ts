@@ -3,7 +3,6 @@
  * request, which costs the client and the agent far less than a request for each.
  */
 import type { Accepted } from "../../core/cluster/proposal.ts";
-import type { Random } from "../../core/env.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import {
   decodeProduceResponse,
@@ -11,7 +10,6 @@ import {
   joinRecords,
 } from "../rpc/log_messages.ts";
 import type { ProduceRequest } from "../rpc/types.ts";
-import { AppendFences, type FenceFields } from "./append_fences.ts";
 import {
   type CallInput,
   CallQueue,
@@ -36,7 +34,6 @@ interface Append extends CallInput, Conditions {
 
 /** The dependencies and settings of an {@link AppendCombiner}. */
 export interface AppendCombinerOptions extends CallTiming {
-  readonly random: Random;
   /** Sends an encoded Produce request, and retries it only if it was not applied. */
   readonly call: (
     request: Uint8Array,
@@ -47,13 +44,11 @@ export interface AppendCombinerOptions extends CallTiming {
 /** Sends the appends of a client, to each log in the order of the calls. */
 export class AppendCombiner {
   readonly #options: AppendCombinerOptions;
-  readonly #fences: AppendFences;
   /** The queue of each log that has unfinished appends. */
   readonly #queues = new Map<string, CallQueue<Append, Accepted>>();
 
   constructor(options: AppendCombinerOptions) {
     this.#options = options;
-    this.#fences = new AppendFences(options.random);
   }
 
   /**
@@ -111,14 +106,9 @@ export class AppendCombiner {
   ): Promise<Accepted[]> {
     const { expectNextOffset, offsetDeltas } = appends[0]!;
     const records = joinRecords(appends.map(({ records }) => records));
-    const call = (fence: FenceFields): Promise<Uint8Array> => {
-      const fields = { log, records, expectNextOffset, offsetDeltas, ...fence };
-      return this.#options.call(encodeProduceRequest(fields), startedMs);
-    };
-    // A request that leaves gaps must have no producer ID.
-    const response = offsetDeltas === undefined
-      ? await this.#fences.send(toQueueKey(log), call)
-      : await call({});
+    const fields = { log, records, expectNextOffset, offsetDeltas };
+    const request = encodeProduceRequest(fields);
+    const response = await this.#options.call(request, startedMs);
     const accepted = decodeProduceResponse(response);
     if (appends.length === 1) return [accepted];
     let nextOffset = accepted.offset;

@@ -28,6 +28,8 @@ export interface ServerList {
   readonly servers: readonly ListedServer[];
   /** The server's cluster ID; empty if it has not joined a cluster. */
   readonly clusterId: string;
+  /** The Raft term of the leader, or 0 if the server knows of none. */
+  readonly term: number;
 }
 
 /** Returns the endpoints of a client that knows only its seed addresses. */

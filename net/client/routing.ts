@@ -88,6 +88,7 @@ export class ConnectionPool {
   readonly #leaderListeners = new Set<(leader: string) => void>();
   readonly #partitionListeners = new Set<PartitionListener>();
   #endpoints: Endpoints;
+  #term = 0;
   /** Whether the server list must be fetched before the next call is routed. */
   #isStale = true;
   /** The fetch of the server list that is in flight, if any. */
@@ -114,6 +115,11 @@ export class ConnectionPool {
   /** The currently known servers. */
   get endpoints(): Endpoints {
     return this.#endpoints;
+  }
+
+  /** The leader's Raft term according to the last list of servers, or 0. */
+  get term(): number {
+    return this.#term;
   }
 
   /** Whether any server has responded, which shows that the addresses are valid. */
@@ -236,6 +242,7 @@ export class ConnectionPool {
 
   #applyServerList(list: ServerList): void {
     this.#lastResponder = list.from;
+    this.#term = list.term;
     this.#connections.pinCluster(list.clusterId);
     const previousLeader = this.#endpoints.leader;
     this.#endpoints = updateEndpoints(this.#endpoints, list);
@@ -568,12 +575,12 @@ class ServerDiscovery {
         EMPTY_BYTES,
         options,
       );
-      const { servers, clusterId } = decodeResponse(
+      const { servers, clusterId, term } = decodeResponse(
         GetServersResponseSchema,
         response,
       );
       this.#connections.pin.check(clusterId, address);
-      return { from: address, servers, clusterId };
+      return { from: address, servers, clusterId, term: Number(term) };
     };
     try {
       return await getServers(connection);

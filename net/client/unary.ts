@@ -84,6 +84,8 @@ export interface UnaryCall {
   readonly path: string;
   readonly request: Uint8Array;
   readonly deadlineMs: number;
+  /** The stamp of a write. */
+  readonly sharedHeader: readonly [name: string, value: string] | undefined;
 }
 
 /** Returns the error for a call that was abandoned because its agent seems to hang. */

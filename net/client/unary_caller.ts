@@ -1,4 +1,4 @@
-/** Routes and retries the client's unary calls. */
+/** Routes and retries the client's unary calls, and stamps those that write. */
 import { isProglogError, outcomeOf, throwNotDone } from "../../core/errors.ts";
 import { isSafeToRepeat } from "../../core/outcomes.ts";
 import { asProglogError } from "../rpc/error_status.ts";
@@ -6,6 +6,7 @@ import { isUnresponsiveError, type Route } from "./connections.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
 import { awaitWithHealthChecks, type ConnectionPool } from "./routing.ts";
 import { type CallPolicy, type UnaryCall, unresponsiveError } from "./unary.ts";
+import { isFencedMethod, WriteFence } from "./write_fence.ts";
 import { FEATURE_LEVEL_MAX } from "../../core/call_headers.ts";
 import { Metadata } from "../protocol/grpc/metadata.ts";
 import { watchLevelRaise } from "../rpc/level_raise.ts";
@@ -41,6 +42,7 @@ interface CallerEnvironment extends RetryEnvironment, LevelRaiseHooks {
 export class UnaryCaller {
   readonly #env: CallerEnvironment;
   readonly #pool: ConnectionPool;
+  readonly #fence: WriteFence;
   /** The latest confirmation. Concurrent calls share it, so that the user is asked once. */
   #confirmation:
     | { readonly level: number; readonly reply: Promise<void> }
@@ -49,6 +51,7 @@ export class UnaryCaller {
   constructor(env: CallerEnvironment, pool: ConnectionPool) {
     this.#env = env;
     this.#pool = pool;
+    this.#fence = new WriteFence(env.random);
   }
 
   /**
@@ -96,6 +99,7 @@ export class UnaryCaller {
     const retry = new RetryState(this.#env, this.#env.timeoutMs);
     if (policy.startedMs !== undefined) retry.startAt(policy.startedMs);
     const { deadlineMs } = retry;
+    const isFenced = isFencedMethod(path);
     let mayBeApplied = false;
     for (;;) {
       let route: Route;
@@ -107,14 +111,18 @@ export class UnaryCaller {
         throwNotDone(error);
       }
       policy.onAttempt?.(route.address);
+      const stamp = isFenced ? this.#fence.stamp(this.#pool.term) : undefined;
       try {
         return await this.#attemptUnary(route, policy, {
           path,
           request,
           deadlineMs,
+          sharedHeader: stamp?.header,
         });
       } catch (error) {
-        const failure = retry.errorToReport(asProglogError(error));
+        const cause = asProglogError(error);
+        if (stamp && this.#fence.recordFailure(stamp, cause)) continue;
+        const failure = retry.errorToReport(cause);
         this.#pool.reportFailure(route, failure);
         policy.onFailure?.(failure);
         mayBeApplied ||= outcomeOf(failure) === "unknown";
@@ -151,7 +159,7 @@ export class UnaryCaller {
   async #attemptUnary(
     { client, address }: Route,
     { kind, isRepeatable, failsOverToLeader, featureLevelMax }: CallPolicy,
-    { path, request, deadlineMs }: UnaryCall,
+    { path, request, deadlineMs, sharedHeader }: UnaryCall,
   ): Promise<Uint8Array> {
     const pool = this.#pool;
     const abortController = new AbortController();
@@ -181,6 +189,7 @@ export class UnaryCaller {
           deadlineMs,
           signal,
           onTrailers,
+          sharedHeader,
           ...headers,
         }),
       (raise) => this.#env.onFeatureLevelRaise?.(raise),

@@ -22,6 +22,7 @@ import { isLogExpired } from "./logs/live_logs.ts";
 import { OffsetWriter } from "./kafka/consumer_groups/offset_writer.ts";
 import { ConsumerState } from "./consumer_state.ts";
 import { Forwarder, type LeaderFinder } from "./requests/forward.ts";
+import { WriteFences } from "./requests/write_fences.ts";
 import { AclGuard, type Guard, type GuardSource } from "./access/guard.ts";
 import type { LeaderTransport } from "./requests/leader_transport.ts";
 import { AutoCreator } from "./logs/auto_create.ts";
@@ -106,6 +107,7 @@ export class RaftGroup {
   readonly authenticator: Authenticator | undefined;
   readonly accessWatcher: AccessWatcher;
   readonly forwarder: Forwarder;
+  readonly writeFences: WriteFences;
   readonly producePauses: ProducePauses;
   readonly recordTimes: RecordTimeIndexes = new RecordTimeIndexes();
   readonly schedules: ScheduleIndex = new Map();
@@ -148,8 +150,10 @@ export class RaftGroup {
     this.ledgers = new Ledgers(this);
     this.consumers = new ConsumerState({ ...options, ledgers: this.ledgers });
     this.accessWatcher = new AccessWatcher(this.guard, options.scheduler);
+    this.writeFences = new WriteFences(options.replica);
     this.forwarder = new Forwarder({
       ...options,
+      writeFences: this.writeFences,
       accessWatcher: this.accessWatcher,
     });
     this.producePauses = new ProducePauses(options.scheduler);

@@ -10,6 +10,7 @@ import {
   FEATURE_LEVEL_MAX,
   FORWARDED,
   ON_BEHALF_OF,
+  WRITE_FENCE,
 } from "../../../core/call_headers.ts";
 import type { Clock } from "../../../core/env.ts";
 import type { ProglogError } from "../../../core/errors.ts";
@@ -29,6 +30,8 @@ import type {
   LeaderTransport,
 } from "../../service/requests/leader_transport.ts";
 import { callerTraceContext } from "../../service/requests/trace_context.ts";
+import { readStamp } from "../../service/requests/write_fences.ts";
+import { formatStamp } from "../../rpc/write_fence.ts";
 import type { Codec } from "../../rpc/codec.ts";
 import { getCodec } from "./codecs.ts";
 import { asProglogError } from "../../rpc/error_status.ts";
@@ -202,6 +205,8 @@ function toCallOptions(
   if (levelMax !== undefined) {
     metadata.set(FEATURE_LEVEL_MAX, `${parseLevel(levelMax) ?? 0}`);
   }
+  const stamp = readStamp(call);
+  if (stamp !== undefined) metadata.set(WRITE_FENCE, formatStamp(stamp));
   // The leader joins the caller's trace even if this node has no collector.
   const trace = span ?? call.trace ?? callerTraceContext(call);
   if (trace !== undefined) metadata.set("traceparent", trace.traceparent);

@@ -41,6 +41,8 @@ const CACHED_HEADER_LISTS_MAX = 1_000;
 /** Options for a single call. */
 export interface CallOptions extends CallObserver {
   readonly metadata?: Metadata;
+  /** A valid header that many calls share. Unlike `metadata`, it keeps the headers cached. */
+  readonly sharedHeader?: HeaderField | undefined;
   /** Maximum duration of the call. */
   readonly timeoutMs?: number;
   /**
@@ -224,8 +226,9 @@ export class GrpcClient {
     deadlineMs: number | undefined,
   ): HeaderList {
     const timeout = this.#formatCallTimeout(options, deadlineMs);
-    const { compression, metadata, trace } = options;
+    const { compression, metadata, sharedHeader, trace } = options;
     const optional = buildOptionalFields(timeout, compression);
+    if (sharedHeader !== undefined) optional.push(sharedHeader);
     if (trace?.traceparent) {
       const fields = metadata?.fields() ?? [];
       const { traceparent, tracestate } = trace;
@@ -242,7 +245,7 @@ export class GrpcClient {
       return [...this.#getBaseHeaders(path), ...optional, ...metadata.fields()];
     }
     if (optional.length === 0) return this.#getBaseHeaders(path);
-    const key = `${path} ${timeout} ${compression}`;
+    const key = `${path} ${timeout} ${compression} ${sharedHeader}`;
     const cached = this.#headerCache.get(key);
     if (cached !== undefined) return cached;
     return this.#cacheHeaders(key, [

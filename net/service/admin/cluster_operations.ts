@@ -117,6 +117,10 @@ function listServers(node: Node): Fields<GetServersResponse> {
     // Clients remember the cluster ID, so it is omitted while this node knows
     // no servers.
     clusterId: servers.length === 0 ? "" : node.clusterId,
+    // A write that is stamped with a candidate's term could start after later ones.
+    term: servers.some(({ isLeader }) => isLeader)
+      ? node.raftGroup.replica.term
+      : 0,
     servers: servers.map(({ rpcAddress, ...server }) => ({
       ...server,
       rpcAddr: rpcAddress,

@@ -7,6 +7,7 @@ import { isInvalidRequest } from "../../../core/outcomes.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import type { ForwardedCall } from "../requests/leader_transport.ts";
 import { callerTraceContext } from "../requests/trace_context.ts";
+import { readStamp } from "../requests/write_fences.ts";
 import type { Call, ProduceResponse } from "../types.ts";
 import {
   cancelledError,
@@ -50,6 +51,8 @@ export class ForwardBatcher {
     const { subject = "", credential, isForwarded } = call.peer;
     if (call.trace !== undefined || isForwarded) return undefined;
     if (callerTraceContext(call)?.isSampled) return undefined;
+    // A request carries the stamp of only one client.
+    if (readStamp(call) !== undefined) return undefined;
     const records = batchableRecords(task);
     if (records === undefined) return undefined;
     // The leader checks one credential for the whole batch.

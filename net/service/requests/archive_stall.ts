@@ -36,14 +36,15 @@ export interface RunningRequest<Response> {
  * archive is stalled at that time. As after a timeout, the request may continue to run.
  */
 export function failIfArchiveStalls<Response>(
-  { replica, clock, scheduler }: Pick<
+  { replica, clock, scheduler, writeFences }: Pick<
     RaftGroup,
-    "replica" | "clock" | "scheduler"
+    "replica" | "clock" | "scheduler" | "writeFences"
   >,
-  { deadlineMs = Infinity }: Pick<Call, "deadlineMs">,
+  call: Pick<Call, "deadlineMs" | "metadata">,
   { response, isRepeatable, abandon }: RunningRequest<Response>,
 ): Promise<Response> {
   if (!replica.hasArchive) return response;
+  const { deadlineMs = Infinity } = call;
   const remainingMs = Math.max(0, deadlineMs - clock.monotonicMs());
   if (remainingMs > TIMEOUT_MAX_MS) return response;
   const marginMs = Math.min(MARGIN.maxMs, MARGIN.fraction * remainingMs);
@@ -52,6 +53,7 @@ export function failIfArchiveStalls<Response>(
       const error = replica.archiveStallError;
       if (error !== undefined) {
         const outcome = abandon?.() ?? "unknown";
+        if (outcome === "unknown") writeFences.extend(call, response);
         reject(toCallerError(withOutcome(error, outcome), isRepeatable));
       } else if (clock.monotonicMs() + CHECK_INTERVAL_MS < deadlineMs) {
         cancel = scheduler.after(CHECK_INTERVAL_MS, check);

@@ -9,6 +9,7 @@ import { assert } from "../../../core/assert.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import type { Repeatable } from "../../../core/outcomes.ts";
 import type { ApiMethod, Fields, Plain } from "../../rpc/types.ts";
+import { findRequiredPosition } from "../../rpc/write_fence.ts";
 import { confirmCallerIsWaiting } from "./abandoned_calls.ts";
 import { failIfArchiveStalls } from "./archive_stall.ts";
 import { leaderBarrier } from "../barriers.ts";
@@ -350,7 +351,11 @@ export class Dispatcher {
         }
         return response;
       } catch (error) {
-        if (!isAccessError(error)) auditLog.failed(describe()[0]!, error);
+        // The client repeats a write whose stamp was refused.
+        const isFinal = findRequiredPosition(error) === undefined;
+        if (isFinal && !isAccessError(error)) {
+          auditLog.failed(describe()[0]!, error);
+        }
         throw error;
       }
     };
@@ -389,6 +394,7 @@ export function runOnLeader<Request, Response>(
       const response = await spec.execute(raftGroup, call, request);
       if (!isCold(response)) return response;
       await waitForRead(response, call.signal, call.deadlineMs);
+      raftGroup.writeFences.check(call);
     }
   };
   const { isRepeatable = "no" } = spec;

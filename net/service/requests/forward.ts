@@ -3,10 +3,12 @@
  * request is forwarded to it on behalf of the caller, over at most one hop.
  * After a leader change or a lost connection, the request is retried on the
  * next leader until its deadline. If a retry could apply it twice, it fails
- * with an unknown outcome instead (core/outcomes.ts).
+ * with an unknown outcome instead (core/outcomes.ts). The leader runs a stamped
+ * write in its client's order (write_fences.ts).
  */
 import {
   isProglogError,
+  outcomeOf,
   ProglogError,
   withOutcome,
 } from "../../../core/errors.ts";
@@ -21,6 +23,7 @@ import type {
   LeaderTransport,
 } from "./leader_transport.ts";
 import { type RetryEnvironment, RetryState } from "./retries.ts";
+import { readStamp, type WriteFences } from "./write_fences.ts";
 import { reportRaise } from "./level_raise.ts";
 import type { FeatureLevelRaise } from "../../../core/cluster/features/level_raise.ts";
 
@@ -44,6 +47,7 @@ export interface ForwarderOptions extends RetryEnvironment {
   readonly leaders: LeaderFinder;
   readonly transport: LeaderTransport;
   readonly accessWatcher: AccessWatcher;
+  readonly writeFences: WriteFences;
 }
 
 /** A request that must run on the leader. */
@@ -110,20 +114,29 @@ export class Forwarder {
     call: ForwardedCall,
     task: LeaderTask<Request, Response>,
   ): Promise<Response> {
+    const stamp = readStamp(call);
+    const execute: typeof task.execute = stamp === undefined
+      ? task.execute
+      : (trace) =>
+        this.#options.writeFences.run(call, stamp, () => task.execute(trace));
     let retries: RetryState | undefined;
     for (;;) {
       const { isForwarded } = call.peer;
       const leader = isForwarded ? LOCAL_LEADER : this.leaders.leader();
       try {
         if (leader?.kind === "local") {
-          if (call.trace === undefined) return await task.execute();
-          return await withChildSpan(call.trace, "execute", task.execute);
+          if (call.trace === undefined) return await execute();
+          return await withChildSpan(call.trace, "execute", execute);
         }
         if (leader !== undefined) {
           return await this.#forward(leader.address, { method, call, task });
         }
       } catch (error) {
         if (isForwarded || !isProglogError(error)) throw error;
+        // The attempt may only be delayed, so the client must retry with a new epoch.
+        const mayBeDelayed = stamp !== undefined && leader?.kind === "remote" &&
+          outcomeOf(error) === "unknown";
+        if (mayBeDelayed && task.isRepeatable === "yes") throw error;
         retries ??= this.startRetries(call);
         await retries.waitAfterFailure(error, task.isRepeatable);
         continue;

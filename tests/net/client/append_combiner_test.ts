@@ -4,7 +4,6 @@ import { ProglogError } from "../../../core/errors.ts";
 import { AppendCombiner } from "../../../net/client/append_combiner.ts";
 import { encodeBatch, encodeBatchToKeep } from "../../../net/client/records.ts";
 import { decodeProduceRequest } from "../../../net/rpc/log_messages.ts";
-import { SeededRandom } from "../../sim/world/random.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
 
 const encode = (...values: string[]) => encodeBatch(values).records;
@@ -15,7 +14,6 @@ function createFailing(error: ProglogError) {
   const combiner = new AppendCombiner({
     clock: { monotonicMs: () => 0 },
     timeoutMs: 1_000,
-    random: new SeededRandom(1),
     call: (bytes) => {
       const { log, records } = decodeProduceRequest(bytes);
       requests.push([log, records]);

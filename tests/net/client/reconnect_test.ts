@@ -169,7 +169,8 @@ for (const [name, read] of Object.entries(READERS)) {
       await sleep(5_000);
       await client.close();
       await sleep(2_000);
-      assert.equal(seen.result, "unavailable", state);
+      const result = name === "a subscription" ? "stopped" : "unavailable";
+      assert.equal(seen.result, result, state);
     }
   });
 

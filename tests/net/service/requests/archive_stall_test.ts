@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { archiveTimeoutError } from "../../../../core/replica/pack_store/archive_wait.ts";
 import { RetryState } from "../../../../net/client/retry.ts";
 import { failIfArchiveStalls } from "../../../../net/service/requests/archive_stall.ts";
+import { WriteFences } from "../../../../net/service/requests/write_fences.ts";
+import { Metadata } from "../../../../net/protocol/grpc/metadata.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
 const DEADLINE_MS = 10_000;
@@ -16,8 +18,13 @@ function runSlowRequest(archiveStallError, request) {
     time.after(DEADLINE_MS - 1, () => resolve("response"))
   );
   const result = failIfArchiveStalls(
-    { replica, clock: time, scheduler: time },
-    { deadlineMs: DEADLINE_MS },
+    {
+      replica,
+      clock: time,
+      scheduler: time,
+      writeFences: new WriteFences(replica),
+    },
+    { deadlineMs: DEADLINE_MS, metadata: new Metadata() },
     { response, ...request },
   );
   return time.settled(result.catch((error) => error));
@@ -51,8 +58,13 @@ async function measureTimeLeftMs(stallMs: number): Promise<number> {
   const replica = { hasArchive: true, archiveStallError: undefined };
   time.after(stallMs, () => replica.archiveStallError = STALL);
   const result = failIfArchiveStalls(
-    { replica, clock: time, scheduler: time },
-    { deadlineMs: DEADLINE_MS },
+    {
+      replica,
+      clock: time,
+      scheduler: time,
+      writeFences: new WriteFences(replica),
+    },
+    { deadlineMs: DEADLINE_MS, metadata: new Metadata() },
     { response: new Promise(() => undefined), isRepeatable: "yes" },
   );
   return await time.settled(

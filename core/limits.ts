@@ -189,8 +189,8 @@ export const TRANSACTIONAL_ID_COUNT_MAX = 200_000;
 export const COMPACT_ID_BYTES_MAX = 32 * 1024 * 1024;
 /** The default time after which a transactional ID without an open transaction is deleted. */
 export const TRANSACTIONAL_ID_EXPIRY_DEFAULT_MS = 7 * DAY_MS;
-/** The default time after which a consumer group without members and commits is deleted. */
-export const GROUP_EXPIRY_DEFAULT_MS = 7 * DAY_MS;
+/** The time without members and commits after which a consumer group that has no position is deleted. */
+export const EMPTY_GROUP_EXPIRY_MS = 7 * DAY_MS;
 /** The default limit on the timeout of a transaction. It admits Flink's default. */
 export const TRANSACTION_TIMEOUT_MAX_DEFAULT_MS = 3_600_000;
 /** Maximum number of open Kafka transactions. */

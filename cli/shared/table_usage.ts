@@ -5,6 +5,7 @@
 import {
   ACCESS_TABLE,
   type EvictionBound,
+  GROUP_BYTES_TABLE,
   IDEMPOTENCY_KEY_TABLE,
   TABLE_NAMES,
   TABLE_REMEDIES,
@@ -89,7 +90,12 @@ export function formatSubject(subject: string): string {
 /** Returns the advice for a table that is nearly full. */
 export function getTableRemedy(name: string | undefined): string {
   for (
-    const table of [TRANSACTIONAL_ID_TABLE, IDEMPOTENCY_KEY_TABLE, ACCESS_TABLE]
+    const table of [
+      GROUP_BYTES_TABLE,
+      TRANSACTIONAL_ID_TABLE,
+      IDEMPOTENCY_KEY_TABLE,
+      ACCESS_TABLE,
+    ]
   ) {
     if (name === table.name) return table.remedy;
   }

@@ -57,14 +57,20 @@ export interface EvictionBound {
 export const TABLE_REMEDIES: Readonly<Record<TableName, string>> = {
   logs: "Delete unused topics with `proglog topics delete`",
   cursors:
-    "Delete unused cursors with `proglog groups delete NAME --kind cursor`, or unused groups with `proglog groups delete --owner USER`",
+    "Delete unused cursors with `proglog groups delete NAME --kind cursor`, or abandoned groups with `proglog groups delete --idle 30d`",
   queues:
     "Delete unused queues with `proglog groups delete NAME --kind queue --topic TOPIC`. Below feature level 14, `proglog cluster feature-level raise` raises the limit",
-  groups: "Delete unused groups with `proglog groups delete --owner USER`",
+  groups: "Delete abandoned groups with `proglog groups delete --idle 30d`",
   producers:
     "Raise the quota with `proglog access quotas set`, and reuse producers: each counts once per partition, for an hour after its last append",
   connections: "Reuse or close connections",
 };
+
+/** The table of the members and offsets of groups. It counts bytes, and `--limit` does not apply. */
+export const GROUP_BYTES_TABLE = {
+  name: "group_bytes",
+  remedy: TABLE_REMEDIES.groups,
+} as const;
 
 /** The table of compacted transactional IDs. It counts bytes, and `--limit` does not apply. */
 export const TRANSACTIONAL_ID_TABLE = {

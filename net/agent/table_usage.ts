@@ -1,6 +1,7 @@
 /** Reports the usage of the shared tables, for the node's status and its metrics. */
 import {
   ACCESS_TABLE,
+  GROUP_BYTES_TABLE,
   IDEMPOTENCY_KEY_TABLE,
   REPLICATED_TABLES,
   TRANSACTIONAL_ID_TABLE,
@@ -40,7 +41,13 @@ export function* reportTables(
 ): Steps<TableReport[]> {
   if (groups.replica === undefined) return [];
   const {
-    serviceReplica: { tables, transactions, idempotencyKeys, access },
+    serviceReplica: {
+      tables,
+      consumerGroups,
+      transactions,
+      idempotencyKeys,
+      access,
+    },
     limitRules,
   } = groups;
   const limits = { rules: limitRules, quotas: groups.replica.access };
@@ -50,6 +57,13 @@ export function* reportTables(
       name,
       port: "",
       ...yield* summarize(tables.count(name, nowMs)),
+    });
+  }
+  if (consumerGroups.size > 0) {
+    reports.push({
+      name: GROUP_BYTES_TABLE.name,
+      port: "",
+      ...yield* summarize(consumerGroups.countBytes()),
     });
   }
   if (transactions.isInUse && transactions.compactsIds) {

@@ -4,7 +4,6 @@ import { ProducerIdIssuer } from "../../core/cluster/producers/producer_ids.ts";
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import type { LogId } from "../../core/ids.ts";
 import {
-  GROUP_EXPIRY_DEFAULT_MS,
   RECORD_BYTES_DEFAULT,
   RECORD_FRAMING_BYTES,
   TRANSACTION_TIMEOUT_MAX_DEFAULT_MS,
@@ -125,8 +124,11 @@ export class RaftGroup {
   readonly transactionTimeoutMaxMs: number;
   /** The idle time after which a transactional ID is deleted, or Infinity. */
   readonly transactionalIdExpiryMs: number;
-  /** The idle time after which a consumer group is deleted, or Infinity. */
-  readonly groupExpiryMs: number;
+  /**
+   * The idle time after which a consumer group is deleted, or Infinity. If it is undefined,
+   * a group stays for as long as it has a position.
+   */
+  readonly groupExpiryMs: number | undefined;
 
   constructor(options: RaftGroupOptions) {
     this.replica = options.replica;
@@ -182,7 +184,7 @@ export class RaftGroup {
       TRANSACTION_TIMEOUT_MAX_DEFAULT_MS;
     this.transactionalIdExpiryMs = options.transactionalIdExpiryMs ??
       TRANSACTIONAL_ID_EXPIRY_DEFAULT_MS;
-    this.groupExpiryMs = options.groupExpiryMs ?? GROUP_EXPIRY_DEFAULT_MS;
+    this.groupExpiryMs = options.groupExpiryMs;
   }
 
   /**

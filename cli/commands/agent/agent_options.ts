@@ -213,7 +213,7 @@ function kafkaOptions() {
     .addOption(
       valueOption(
         "--group-expiry <duration>",
-        'time without members and commits after which a consumer group and its offsets are deleted, or "never" (default: 7d)',
+        'time without members and commits after which a consumer group and its offsets are deleted, or "never" (default: 7d, and only once retention has passed all its offsets)',
         parseDelayMs,
       ),
     )

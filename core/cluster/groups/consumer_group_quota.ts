@@ -12,7 +12,11 @@ import type {
   GroupIdentity,
   OffsetDetails,
 } from "./consumer_group_types.ts";
-import { type Holdings, SubjectCounts } from "../subject_counts.ts";
+import {
+  type Holdings,
+  SubjectCounts,
+  type TableCounts,
+} from "../subject_counts.ts";
 
 /** The size that a group, generation or member counts in addition to its strings. */
 const ITEM_OVERHEAD_BYTES = 32;
@@ -46,6 +50,16 @@ export class GroupQuota {
   /** The number of groups by owner. */
   get holdings(): Holdings {
     return this.#groups;
+  }
+
+  /** Returns the size of all groups, in total and by owner. */
+  countBytes(): TableCounts {
+    return {
+      used: this.#bytes.total,
+      limit: CONSUMER_GROUP_BYTES_MAX,
+      holdings: this.#bytes,
+      getQuota: (owner) => owner === "" ? Infinity : OWNER_LIMITS.bytes,
+    };
   }
 
   /** Describes the limit that a change would exceed, or returns undefined. */

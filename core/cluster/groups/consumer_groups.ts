@@ -57,7 +57,7 @@ import type {
   CommittedEntry,
   TableSection,
 } from "../replicated_state.ts";
-import type { Holdings } from "../subject_counts.ts";
+import type { Holdings, TableCounts } from "../subject_counts.ts";
 import { type ClockState, getLatestTimeMs } from "../trusted_time.ts";
 
 /**
@@ -203,6 +203,21 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     return !group.offsets.keys().some((logId) =>
       this.#parts.cursors.get({ logId, name: group.cursorName })?.holder
     );
+  }
+
+  /** Reports whether a group would resume at one of its offsets: retention has not passed it. */
+  hasPosition({ offsets, cursorName: name }: StoredGroup): boolean {
+    const { logs, cursors } = this.#parts;
+    return offsets.entries().some(([logId, { negativeOffset }]) =>
+      negativeOffset === 0 &&
+      (cursors.get({ logId, name })?.offset ?? -1) >=
+        (logs.get(logId)?.startOffset ?? Infinity)
+    );
+  }
+
+  /** Returns the size of all groups, in total and by owner. */
+  countBytes(): TableCounts {
+    return this.#quota.countBytes();
   }
 
   /**

@@ -136,7 +136,7 @@ function readBroker(
     [
       "offsets.retention.minutes",
       "int",
-      toInt32(limits.groupExpiryMs / MINUTE_MS),
+      toInt32((limits.groupExpiryMs ?? Infinity) / MINUTE_MS),
     ],
     [
       "transaction.max.timeout.ms",

@@ -170,8 +170,42 @@ Deno.test("commitOffsets() does not propose a commit of an earlier term", async 
   assert.deepEqual(leader.commands, []);
 });
 
-Deno.test("expireGroups() deletes only groups that were empty and idle for 7 days", async () => {
+Deno.test("expireGroups() by default keeps a group until retention has passed all its offsets, or their topics are gone", async () => {
   const leader = new Leader();
+  const create = {
+    kind: "create",
+    name: "other",
+    createdBy: "",
+    change: {},
+  } as const;
+  leader.apply({ section: LOGS, bytes: encodeLogCommand(create) });
+  const { logs } = leader.sections;
+  const id = logs.findId("other")!;
+  await leader.commit("at the start", 5);
+  await leader.commit("passed", 4);
+  await leader.commit("partly passed", 4);
+  await leader.commit("partly passed", 0, "other");
+  await leader.commit("without an offset", -1);
+  const get = logs.get.bind(logs);
+  logs.get = (logId) =>
+    logId === DEFAULT_LOG_ID ? { ...get(logId), startOffset: 5 } : get(logId);
+  assert.deepEqual(await expireGroups(leader.group), []);
+  leader.nowMs += 1_000 * DAY_MS;
+  assert.deepEqual(await expireGroups(leader.group), [
+    "passed",
+    "without an offset",
+  ]);
+  leader.apply({
+    section: LOGS,
+    bytes: encodeLogCommand({ kind: "delete", id }),
+  });
+  assert.deepEqual(await expireGroups(leader.group), ["partly passed"]);
+  assert.equal(leader.offsetOf("at the start"), 5);
+});
+
+Deno.test("expireGroups() deletes only groups that were empty and idle for the configured time", async () => {
+  const leader = new Leader();
+  leader.group.groupExpiryMs = 7 * DAY_MS;
   await leader.commit("idle", 1);
   await leader.commit("repeating", 1);
   await leader.save("joined", createGeneration(1, 1));
@@ -188,6 +222,7 @@ Deno.test("expireGroups() deletes only groups that were empty and idle for 7 day
 for (const level of [14, 15]) {
   Deno.test(`expireGroups() ${level < 15 ? "trusts" : "corrects"} the time of a commit under a clock that was behind at level ${level}`, async () => {
     const leader = new Leader();
+    leader.group.groupExpiryMs = 7 * DAY_MS;
     leader.apply(createRaiseLevelCommand({ level, version: "0.9.0" }));
     leader.nowMs -= 3 * DAY_MS;
     const backward = [{ sizeMs: 3 * DAY_MS, elapsedMs: 0 }];
@@ -213,6 +248,7 @@ function applyImport(leader: Leader, id: string, offset: number): void {
 
 Deno.test("An import changes only unused groups, which do not expire, across snapshots", async () => {
   const leader = new Leader();
+  leader.group.groupExpiryMs = 7 * DAY_MS;
   const ids = ["unused", "committed", "joined"];
   for (const id of ids) applyImport(leader, id, 5);
   await leader.commit("committed", 5);

@@ -10,10 +10,7 @@ import {
 } from "../../core/text/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { varintLength, writeVarint } from "../../core/bytes/bytes.ts";
-import {
-  checkNotBefore,
-  type NotBeforeWarning,
-} from "../../core/log/record/job_headers.ts";
+import { checkDueTime } from "../../core/log/record/job_headers.ts";
 import {
   countBelow,
   recordOffset,
@@ -30,7 +27,6 @@ import {
   decodeRecords as decode,
   skipRecords,
 } from "../../core/log/record/record_walk.ts";
-import { warnOnce } from "../os/options.ts";
 import { WIRE_BYTES } from "../../core/bytes/wire_reader.ts";
 import { type ConsumeBatch, TAG_RECORDS } from "../rpc/log_messages.ts";
 import type { RecordTransform } from "./record_options.ts";
@@ -55,10 +51,8 @@ export function encodeBatch(
   else if (transform === undefined) return checkBatch(input);
   else records = decodeBatch(input);
   if (transform !== undefined) records = records.map(transform);
-  for (const { headers } of records) {
-    const warning = headers && checkNotBefore(headers);
-    if (warning !== undefined) warnAboutHeader(warning);
-  }
+  // The leader would also refuse the other calls that share the request.
+  for (const { headers } of records) checkDueTime(headers);
   return { records: encodeRecords(records), count: records.length };
 }
 
@@ -99,10 +93,6 @@ function decodeBatch(batch: EncodedRecords): NewRecord[] {
     actual: "a malformed batch",
     expected: "the result of RecordBuilder.take()",
   });
-}
-
-function warnAboutHeader({ kind, message }: NotBeforeWarning): void {
-  warnOnce(message, { key: kind, code: "PROGLOG_NOT_BEFORE" });
 }
 
 function isEncoded(input: BatchInput): input is EncodedRecords {
@@ -163,8 +153,7 @@ export class RecordBuilder {
   add(record: RecordInput): void {
     checkArgumentCount("builder.add()", arguments, ["record"]);
     const checked = toNewRecord(record);
-    const warning = checked.headers && checkNotBefore(checked.headers);
-    if (warning !== undefined) warnAboutHeader(warning);
+    checkDueTime(checked.headers);
     const encoded = encodeRecords([checked]);
     this.#reserve(encoded.length);
     this.#bytes.set(encoded, this.#size);

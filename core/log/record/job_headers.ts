@@ -6,6 +6,7 @@ import { ProglogError } from "../../errors.ts";
 import { parseIsoTime } from "../../text/iso_time.ts";
 import { quoteName } from "../../names.ts";
 import type { RecordHeader } from "./record.ts";
+import type { RecordCursor } from "./record_walk.ts";
 import { parseCursorName } from "../../text/vocabulary.ts";
 
 /**
@@ -32,7 +33,7 @@ export const DEAD_HEADERS = {
 const TIME_MS_MAX = 253_402_300_799_999;
 /**
  * The earliest plausible time, in September 2001. A smaller value is probably a
- * duration.
+ * duration, or a date without separators.
  */
 const PLAUSIBLE_MS_MIN = 1e12;
 /** The number of digits of a time in milliseconds from 2001 to 2286. */
@@ -42,25 +43,19 @@ const VALUE_BYTES_MAX = 256;
 const ASCII_ZERO = 0x30;
 
 /**
- * Other units of Unix time, each with the range of its values for the years
+ * Seconds, microseconds and nanoseconds of Unix time, each with the range of its values for the years
  * 2001 to 2286. The ranges are unambiguous: read as milliseconds, they would
  * fall in 1970 or after the year 30000.
  */
 const OTHER_UNITS = [
-  { name: "seconds", from: 1e9, end: 1e10, toMs: (n: number) => n * 1e3 },
-  { name: "microseconds", from: 1e15, end: 1e16, toMs: (n: number) => n / 1e3 },
-  { name: "nanoseconds", from: 1e18, end: 1e19, toMs: (n: number) => n / 1e6 },
+  { from: 1e9, end: 1e10, toMs: (n: number) => n * 1e3 },
+  { from: 1e15, end: 1e16, toMs: (n: number) => n / 1e3 },
+  { from: 1e18, end: 1e19, toMs: (n: number) => n / 1e6 },
 ] as const;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-
-/** A probable mistake in a `proglog-not-before` header. */
-export interface NotBeforeWarning {
-  /** Identifies the mistake, so that callers can report each kind once. */
-  readonly kind: "unit" | "no_zone" | "past" | "invalid";
-  readonly message: string;
-}
+const NOT_BEFORE_NAME = encoder.encode(NOT_BEFORE_HEADER);
 
 /**
  * Returns the earliest time at which a job may run, in whole milliseconds since
@@ -71,31 +66,47 @@ export function parseNotBefore(headers: readonly RecordHeader[]): number {
   let latestMs = 0;
   for (const { name, value } of headers) {
     if (name !== NOT_BEFORE_HEADER) continue;
-    latestMs = Math.max(
-      latestMs,
-      parseEpochMsDigits(value) ?? parseTime(value).timeMs,
-    );
+    latestMs = Math.max(latestMs, parseTime(value) ?? 0);
   }
   return latestMs;
 }
 
-/**
- * Returns a warning if a `proglog-not-before` header is invalid or ambiguous.
- */
-export function checkNotBefore(
+/** Returns the headers of a cursor's record if one of them is `proglog-not-before`. */
+export function readDelayHeaders(
+  cursor: RecordCursor,
+): RecordHeader[] | undefined {
+  return cursor.hasHeader(NOT_BEFORE_NAME) ? cursor.headers() : undefined;
+}
+
+/** Describes the first `proglog-not-before` header that is not a time, if there is one. */
+export function findUnreadableDueTime(
   headers: readonly RecordHeader[],
-): NotBeforeWarning | undefined {
+): string | undefined {
   for (const { name, value } of headers) {
-    if (name !== NOT_BEFORE_HEADER) continue;
-    if (parseEpochMsDigits(value) !== undefined) continue;
-    const { kind, problem } = parseTime(value);
-    if (kind === undefined) continue;
-    const quoted = quoteName(
-      decoder.decode(value.subarray(0, VALUE_BYTES_MAX)),
-    );
-    return { kind, message: `the header ${name}=${quoted} ${problem}` };
+    if (name !== NOT_BEFORE_HEADER || parseTime(value) !== undefined) continue;
+    const text = decoder.decode(value.subarray(0, VALUE_BYTES_MAX));
+    return `the header ${name}=${
+      quoteName(text)
+    } is neither milliseconds since the epoch nor an ISO 8601 time`;
   }
   return undefined;
+}
+
+/** Throws `invalid_argument` if a `proglog-not-before` header of a new record is not a time. */
+export function checkDueTime(
+  headers: readonly RecordHeader[] | undefined,
+): void {
+  const problem = headers && findUnreadableDueTime(headers);
+  if (problem !== undefined) throw dueTimeError(problem);
+}
+
+/** Returns the error for an append, given the result of `findUnreadableDueTime`. */
+export function dueTimeError(problem: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot append a record: ${problem}`,
+    { details: { kind: "due_time" }, outcome: "not_done" },
+  );
 }
 
 /**
@@ -105,7 +116,9 @@ export function withNotBefore(
   headers: readonly RecordHeader[],
   timeMs: number,
 ): RecordHeader[] {
-  const value = encoder.encode(`${toWholeMs(timeMs)}`);
+  // An implausible time has passed, and would be unreadable.
+  const dueMs = timeMs < PLAUSIBLE_MS_MIN ? 0 : toWholeMs(timeMs);
+  const value = encoder.encode(`${dueMs}`);
   return [
     ...headers.filter(({ name }) => name !== NOT_BEFORE_HEADER),
     { name: NOT_BEFORE_HEADER, value },
@@ -135,53 +148,24 @@ function parseEpochMsDigits(value: Uint8Array): number | undefined {
   return timeMs >= PLAUSIBLE_MS_MIN ? timeMs : undefined;
 }
 
-/** The time in a header, and the reason for a warning if there is one. */
-interface ParsedTime {
-  readonly timeMs: number;
-  readonly kind?: NotBeforeWarning["kind"];
-  readonly problem?: string;
-}
-
-const INVALID_TIME: ParsedTime = {
-  timeMs: 0,
-  kind: "invalid",
-  problem:
-    "is neither milliseconds since the epoch nor an ISO 8601 time, so it does not delay the job",
-};
-
-function parseTime(value: Uint8Array): ParsedTime {
-  if (value.length > VALUE_BYTES_MAX) return INVALID_TIME;
+/** Returns the time in a header, or undefined if it is unreadable. */
+function parseTime(value: Uint8Array): number | undefined {
+  const usualMs = parseEpochMsDigits(value);
+  if (usualMs !== undefined || value.length > VALUE_BYTES_MAX) return usualMs;
   const text = decoder.decode(value).trim();
   const number = Number(text);
   if (text !== "" && Number.isFinite(number)) return parseNumericTime(number);
   const time = parseIsoTime(text);
-  if (time === undefined) return INVALID_TIME;
-  const timeMs = toWholeMs(time.timeMs);
-  return time.hasZone ? { timeMs } : {
-    timeMs,
-    kind: "no_zone",
-    problem: "has no time zone and is read as UTC",
-  };
+  return time && toWholeMs(time.timeMs);
 }
 
-function parseNumericTime(number: number): ParsedTime {
+function parseNumericTime(number: number): number | undefined {
   const unit = OTHER_UNITS.find(({ from, end }) =>
     number >= from && number < end
   );
-  if (unit !== undefined) {
-    return {
-      timeMs: toWholeMs(unit.toMs(number)),
-      kind: "unit",
-      problem: `is read as ${unit.name} since the epoch; use milliseconds`,
-    };
-  }
-  const timeMs = toWholeMs(number);
-  return number === 0 || number >= PLAUSIBLE_MS_MIN ? { timeMs } : {
-    timeMs,
-    kind: "past",
-    problem:
-      "is a time before 2002, so it does not delay the job; it must be milliseconds since the epoch, not a duration",
-  };
+  if (unit !== undefined) return toWholeMs(unit.toMs(number));
+  const isPlausible = number === 0 || number >= PLAUSIBLE_MS_MIN;
+  return isPlausible ? toWholeMs(number) : undefined;
 }
 
 /**

@@ -39,6 +39,8 @@ export type RecordCheck =
     readonly count: number;
     /** The size of the largest record, including its tag and length. */
     readonly longestBytes: number;
+    /** The number of headers in all records. */
+    readonly headerCount: number;
   }
   | {
     readonly ok: false;
@@ -74,12 +76,14 @@ export function checkRecords(bytes: Uint8Array): RecordCheck {
   const cursor = new RecordCursor(bytes);
   let count = 0;
   let longestBytes = 0;
+  let headerCount = 0;
   while (cursor.next()) {
     count += 1;
+    headerCount += cursor.headerCount;
     longestBytes = Math.max(longestBytes, cursor.end - cursor.start);
   }
   return cursor.fault === undefined
-    ? { ok: true, count, longestBytes }
+    ? { ok: true, count, longestBytes, headerCount }
     : { ok: false, reason: cursor.fault, position: cursor.faultPosition };
 }
 
@@ -219,6 +223,33 @@ export class RecordCursor {
       headers.push(this.#readHeader(at - length, at));
     }
     return headers;
+  }
+
+  /** Reports whether the current record has a header with a name, without allocating. */
+  hasHeader(name: Uint8Array): boolean {
+    if (this.headerCount === 0) return false;
+    for (let at = this.bodyStart; at < this.end;) {
+      const tag = this.#readVarint(at, this.end);
+      at = this.#skipField(tag, this.#at, this.end);
+      if (tag === HEADER_TAG && this.#hasName(name, this.#at, at)) return true;
+    }
+    return false;
+  }
+
+  /** Reports whether the header in `from..end` has a name. */
+  #hasName(name: Uint8Array, from: number, end: number): boolean {
+    for (let at = from; at < end;) {
+      const tag = this.#readVarint(at, end);
+      at = this.#skipField(tag, this.#at, end);
+      const start = this.#at;
+      if (tag !== HEADER_NAME_TAG || at - start !== name.length) continue;
+      let count = 0;
+      while (count < name.length && this.bytes[start + count] === name[count]) {
+        count += 1;
+      }
+      if (count === name.length) return true;
+    }
+    return false;
   }
 
   #readFields(from: number, end: number): boolean {

@@ -186,7 +186,8 @@ export class LeaderQueue {
       waitForEarlierWrites: waitForEarlierWrites &&
         (() => waitForEarlierWrites().then(() => this.superseded.load())),
       isPinned: (offset) =>
-        this.#operator.isPinned(offset) || this.superseded.offsets.has(offset),
+        this.#operator.isPinned(offset) ||
+        this.superseded.offsets.has(offset) || this.#pump.rejected.has(offset),
       getDemand: () => this.#getDemand(),
       getOrderedEnd: () => this.#pump.orderedEnd,
       onChange: () => this.#jobsChanged(),

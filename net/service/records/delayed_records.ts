@@ -1,11 +1,17 @@
-/** The rule for delayed records that are appended to a log whose queues ignore delays. */
+/**
+ * The rules for the due times of appended records. They apply to the native protocols
+ * only. For a Kafka producer, a header has no meaning unless a queue gives it one.
+ */
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import {
   delayIgnoredError,
+  dueTimeError,
+  findUnreadableDueTime,
   parseNotBefore,
+  readDelayHeaders,
 } from "../../../core/log/record/job_headers.ts";
 import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -16,13 +22,21 @@ import type { RaftGroup } from "../raft_group.ts";
  */
 const REFUSED_DELAY_MIN_MS = 1_000;
 
+/** Returns an error if one of the valid, encoded records has an unreadable due time. */
+export function checkDueTimes(records: Uint8Array): ProglogError | undefined {
+  const cursor = new RecordCursor(records);
+  while (cursor.next()) {
+    const headers = readDelayHeaders(cursor);
+    const problem = headers && findUnreadableDueTime(headers);
+    if (problem !== undefined) return dueTimeError(problem);
+  }
+  return undefined;
+}
+
 /**
  * Returns an error if one of the valid, encoded records is delayed, and every queue that
  * would get it ignores delays. Otherwise returns undefined. The queues of partition 0 count
  * too, because the other partitions may get theirs later.
- *
- * It applies to the native protocols only. For a Kafka producer, a header has no meaning
- * unless its share group gives it one.
  */
 export function checkDelayedRecords(
   { replica, clock }: Pick<RaftGroup, "replica" | "clock">,
@@ -41,8 +55,8 @@ export function checkDelayedRecords(
   const refusedFromMs = clock.wallMs() + REFUSED_DELAY_MIN_MS;
   const cursor = new RecordCursor(records);
   while (cursor.next()) {
-    if (cursor.headerCount === 0) continue;
-    if (parseNotBefore(cursor.headers()) < refusedFromMs) continue;
+    const headers = readDelayHeaders(cursor);
+    if (!headers || parseNotBefore(headers) < refusedFromMs) continue;
     return delayIgnoredError(topic.name, queues[0]!.name);
   }
   return undefined;

@@ -18,7 +18,7 @@ import type { Node } from "../node.ts";
 import type { ServedLog } from "../replica.ts";
 import type { Call, ProduceRequest, ProduceResponse } from "../types.ts";
 import { admitAppend } from "./admit_append.ts";
-import { checkDelayedRecords } from "./delayed_records.ts";
+import { checkDelayedRecords, checkDueTimes } from "./delayed_records.ts";
 import { appendSparse } from "./sparse_append.ts";
 
 /**
@@ -201,6 +201,11 @@ export function toProposal(
       "invalid_argument",
       "Cannot append: the request has no record",
     );
+  }
+  // A copy or a restore expects an offset, and must reproduce its records as they are.
+  if (validation.headerCount > 0 && expectNextOffset === undefined) {
+    const error = checkDueTimes(records);
+    if (error !== undefined) throw error;
   }
   const { producerEpoch: epoch = 0, sequence, fenceProducerId } = request;
   return {

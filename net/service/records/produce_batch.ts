@@ -7,7 +7,7 @@ import { checkRecords } from "../../../core/log/record/record_walk.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { ProduceResponse } from "../types.ts";
 import { checkCompactedRecords } from "./compacted_records.ts";
-import { checkDelayedRecords } from "./delayed_records.ts";
+import { checkDelayedRecords, checkDueTimes } from "./delayed_records.ts";
 import {
   append,
   type CallContext,
@@ -37,6 +37,7 @@ export function batchableRecords(
   const validation = checkRecords(records);
   if (!validation.ok || validation.count === 0) return undefined;
   if (validation.longestBytes > raftGroup.recordBytesMax) return undefined;
+  if (validation.headerCount > 0 && checkDueTimes(records)) return undefined;
   if (checkCompactedRecords(raftGroup, log, records) !== undefined) {
     return undefined;
   }

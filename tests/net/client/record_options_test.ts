@@ -89,25 +89,28 @@ Deno.test("produce() rejects invalid record options by name and appends nothing"
   });
 });
 
+Deno.test("produce() and RecordBuilder refuse an unreadable due time", async () => {
+  await withClient(async (client) => {
+    const record = { value: "v", headers: { [NOT_BEFORE]: "tomorrow" } };
+    const error = { code: "invalid_argument", details: { kind: "due_time" } };
+    await assert.rejects(client.produce(record), error);
+    assert.throws(() => new RecordBuilder().add(record), error);
+    assert.deepEqual(await readAll(client), []);
+  });
+});
+
 Deno.test("produce() warns once about each kind of delay that would be ignored or misread", async () => {
   await withClient(async (client) => {
     const warnings = await captureWarnings(async () => {
-      for (const value of ["tomorrow", "next week", "1900000000"]) {
-        await client.produce("v", { headers: { [NOT_BEFORE]: value } });
-      }
-      new RecordBuilder().add({ value: "v", headers: { [NOT_BEFORE]: "50" } });
       await client.produce({ value: "v", delayMs: 5 });
       await client.produce("v", { delay: 5 });
     });
     const expected = [
-      /"tomorrow" is neither .* does not delay the job/,
-      /"1900000000" is read as seconds/,
-      /"50" is a time before 2002/,
       /ignoring the field "delay(Ms)?" of a record/,
       /unknown option "delay"; did you mean "delayMs"/,
     ];
     assert.equal(warnings.length, expected.length, warnings.join("\n"));
     expected.forEach((pattern, at) => assert.match(warnings[at], pattern));
-    assert.equal((await readAll(client)).length, 5);
+    assert.equal((await readAll(client)).length, 2);
   });
 });

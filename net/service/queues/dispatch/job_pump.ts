@@ -33,6 +33,7 @@ import { isUnreadable, JobScanner, type ScanResult } from "./job_scanner.ts";
 import type { OutcomeWriter } from "../outcomes/outcome_writer.ts";
 import type { JobMover } from "../store/job_mover.ts";
 import type { JobStore } from "../store/job_store.ts";
+import { RejectedJobs } from "./rejected_jobs.ts";
 import type { Takeover } from "./takeover.ts";
 import type { WorkerLeases } from "./worker_leases.ts";
 import type { AssignedJob } from "../worker_link.ts";
@@ -92,6 +93,8 @@ export interface JobPumpOptions {
 export class JobPump implements ThrottledPartition {
   /** The transient workers that wait for a job. Each is called once. */
   readonly readyListeners = new Set<() => void>();
+  /** The scanned jobs whose due time is unreadable. */
+  readonly rejected: RejectedJobs;
   readonly #options: JobPumpOptions;
   readonly #scanner: JobScanner;
   readonly #share: JobShare;
@@ -125,6 +128,7 @@ export class JobPump implements ThrottledPartition {
   constructor(options: JobPumpOptions) {
     this.#options = options;
     this.#share = options.share;
+    this.rejected = new RejectedJobs(options);
     this.#scanner = new JobScanner({
       ...options,
       canPark: () => options.mover.canPark,
@@ -139,6 +143,8 @@ export class JobPump implements ThrottledPartition {
       onAdvance: (offset) => options.mover.placeJobsBefore(offset),
       onLost: (range) => this.#skip("deleted", range),
       onGap: (range) => this.#skip("done", range),
+      onUnreadableDueTime: (offset, problem) =>
+        this.rejected.add(offset, problem),
     });
     options.signal.addEventListener("abort", () => {
       this.#cancelTimer();
@@ -336,7 +342,7 @@ export class JobPump implements ThrottledPartition {
     const isCleanupComplete = this.#dropDeleted({ mayReport: waitMs === 0 });
     mover.placeJobsBefore(this.#scanner.nextOffset);
     dispatcher.activateDueJobs(nowMs, MOVED_JOBS_MAX);
-    this.#options.withholdDecidedJobs();
+    this.#withholdJobs();
     this.#hasUnreadableRecord = false;
     let hasMoreWork = !isCleanupComplete;
     for (let steps = 0; this.#coldRead === undefined; steps++) {
@@ -350,7 +356,7 @@ export class JobPump implements ThrottledPartition {
       const countMax = this.#share.countStepJobs();
       const result = this.#scanner.sweep(nowMs, countMax) ??
         this.#scanner.step(nowMs, countMax);
-      this.#options.withholdDecidedJobs();
+      this.#withholdJobs();
       if (isCold(result)) this.#runWhenWarm(result);
       this.#hasUnreadableRecord = result === "unreadable";
       if (this.#hasUnreadableRecord) break;
@@ -374,6 +380,12 @@ export class JobPump implements ThrottledPartition {
       isWaiting: isActive && this.#freeCount > 0 && next !== undefined &&
         !takeover.isAwaitingBound(next.offset),
     });
+  }
+
+  /** Takes the jobs that must not start from the dispatcher. */
+  #withholdJobs(): void {
+    this.#options.withholdDecidedJobs();
+    this.rejected.settle();
   }
 
   /**

@@ -21,7 +21,11 @@ import { type Cold, isCold } from "../../../../core/cold_read.ts";
 import { toOrderKey } from "../../../../core/cluster/queues/order_key.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import { offset as toOffset } from "../../../../core/ids.ts";
-import { parseNotBefore } from "../../../../core/log/record/job_headers.ts";
+import {
+  findUnreadableDueTime,
+  parseNotBefore,
+  readDelayHeaders,
+} from "../../../../core/log/record/job_headers.ts";
 import { RecordCursor } from "../../../../core/log/record/record_walk.ts";
 import { findLostRange } from "../../../../core/pack/lost_records.ts";
 import type { OffsetRange } from "../../../../core/pack/run.ts";
@@ -65,6 +69,8 @@ export interface JobScannerOptions {
   readonly onLost: (range: OffsetRange) => void;
   /** Called for offsets without a record, such as those of an aborted transaction. */
   readonly onGap: (range: OffsetRange) => void;
+  /** Called before a job is added if its due time is unreadable, and it has never run. */
+  readonly onUnreadableDueTime: (offset: number, problem: string) => void;
 }
 
 /** The position and the time of a record. */
@@ -263,9 +269,21 @@ export class JobScanner {
           return offset;
         }
       }
-      visit(this.#toJob(offset, key, ignoresDelays ? 0 : readDueTime(cursor)));
+      const dueMs = ignoresDelays ? 0 : this.#readDueTime(cursor, offset);
+      visit(this.#toJob(offset, key, dueMs));
     }
     return next;
+  }
+
+  /** Returns the due time of a record, or 0 if it has none or an unreadable one. */
+  #readDueTime(cursor: RecordCursor, offset: number): number {
+    const headers = readDelayHeaders(cursor);
+    if (headers === undefined) return 0;
+    const problem = findUnreadableDueTime(headers);
+    if (problem === undefined) return parseNotBefore(headers);
+    const { state, onUnreadableDueTime } = this.#options;
+    if (!state.failed.has(offset)) onUnreadableDueTime(offset, problem);
+    return 0;
   }
 
   /** Reports whether an earlier job in the store was due when a record was appended. */
@@ -347,8 +365,4 @@ function readKey(
   { bytes, keyStart, keyEnd }: RecordCursor,
 ): string | undefined {
   return toOrderKey(bytes.subarray(keyStart, keyEnd));
-}
-
-function readDueTime(cursor: RecordCursor): number {
-  return cursor.headerCount === 0 ? 0 : parseNotBefore(cursor.headers());
 }

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { JobRunner } from "../../../../cli/commands/queues/job_runner.ts";
 import { until } from "../../../e2e/support/process.ts";
-import { captureWarnings } from "../../../support/warnings.ts";
 
 const NEVER = new AbortController().signal;
 const shutdown = { stop: NEVER, terminate: NEVER, kill: NEVER };
@@ -41,21 +40,6 @@ Deno.test("JobRunner starts no command until the command of a lost job has exite
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
-});
-
-Deno.test("JobRunner warns of a job whose delay was ignored", async () => {
-  const runner = new JobRunner({
-    command: "true",
-    timeoutMs: 2 ** 32,
-    shutdown,
-  });
-  const headers = [{ name: "proglog-not-before", value: utf8.encode("soon") }];
-  const results = [];
-  const [warning] = await captureWarnings(() =>
-    runner.run(newJob("", results, { headers }))
-  );
-  assert.match(warning, /^job 0: the header proglog-not-before="soon" /);
-  assert.deepEqual(results, ["done"]);
 });
 
 Deno.test("JobRunner starts at most one command in each turn of the event loop", async () => {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import {
-  checkNotBefore,
+  findUnreadableDueTime,
   parseNotBefore,
   withNotBefore,
 } from "../../../../core/log/record/job_headers.ts";
@@ -19,8 +19,8 @@ function headers(...values: string[]) {
   }));
 }
 
-Deno.test("parseNotBefore() reads each time format, and checkNotBefore() warns of ambiguous ones", () => {
-  const rows: [value: string, timeMs: number, warning?: string][] = [
+Deno.test("parseNotBefore() reads each time format, and findUnreadableDueTime() finds all others", () => {
+  const rows: [value: string, timeMs: number, verdict?: string][] = [
     [`${TIME_MS}`, TIME_MS],
     [`${TIME_MS}.25`, TIME_MS + 1],
     [` ${TIME_MS}\n`, TIME_MS],
@@ -32,14 +32,15 @@ Deno.test("parseNotBefore() reads each time format, and checkNotBefore() warns o
     ["2027-01-31 09:30:00+01", TIME_MS],
     ["2027-01-31 03:00:00 -0530", TIME_MS],
     ["2027-01-31 08:30:00 UTC", TIME_MS],
-    ["2027-01-31T08:30", TIME_MS, "no_zone"],
-    ["2028-02-29", Date.UTC(2028, 1, 29), "no_zone"],
-    [`${TIME_MS / 1000}`, TIME_MS, "unit"],
-    [`${TIME_MS / 1000}.5`, TIME_MS + 500, "unit"],
-    [`${TIME_MS}000`, TIME_MS, "unit"],
-    [`${TIME_MS}000000`, TIME_MS, "unit"],
-    ["5000", 5000, "past"],
-    ["-1", 0, "past"],
+    ["2027-01-31T08:30", TIME_MS],
+    ["2028-02-29", Date.UTC(2028, 1, 29)],
+    [`${TIME_MS / 1000}`, TIME_MS],
+    [`${TIME_MS / 1000}.5`, TIME_MS + 500],
+    [`${TIME_MS}000`, TIME_MS],
+    [`${TIME_MS}000000`, TIME_MS],
+    ["5000", 0, "invalid"],
+    ["209901310800", 0, "invalid"],
+    ["-1", 0, "invalid"],
     ["", 0, "invalid"],
     ["NaN", 0, "invalid"],
     ["Infinity", 0, "invalid"],
@@ -49,12 +50,12 @@ Deno.test("parseNotBefore() reads each time format, and checkNotBefore() warns o
     ["2027-01-31T25:00Z", 0, "invalid"],
     ["9".repeat(100_000), 0, "invalid"],
   ];
-  for (const [value, timeMs, warning] of rows) {
+  for (const [value, timeMs, verdict] of rows) {
     const actual = [
       parseNotBefore(headers(value)),
-      checkNotBefore(headers(value))?.kind,
+      findUnreadableDueTime(headers(value)) && "invalid",
     ];
-    assert.deepEqual(actual, [timeMs, warning], value.slice(0, 40));
+    assert.deepEqual(actual, [timeMs, verdict], value.slice(0, 40));
   }
 });
 
@@ -74,6 +75,7 @@ Deno.test("parseNotBefore() returns the latest of several headers", () => {
 Deno.test("withNotBefore() replaces the header, and caps a time that would be read in another unit", () => {
   const old = headers("1");
   assert.deepEqual(withNotBefore(old, TIME_MS - 0.5), headers(`${TIME_MS}`));
+  assert.deepEqual(withNotBefore(old, 5_000), headers("0"));
   assert.equal(parseNotBefore(withNotBefore(old, 1.5e15)), YEAR_9999_END_MS);
 });
 

@@ -419,3 +419,17 @@ testSingle(
     assert.equal(countWorkers(), 0);
   },
 );
+
+testSingle(
+  "a record with an unreadable due time is dead in a group with delays",
+  async (broker) => {
+    const [x] = await setUp(broker, 0, { "proglog.delays.enable": "true" });
+    const value = new TextEncoder().encode("31.01.2099");
+    const headers = [{ name: "proglog-not-before", value }];
+    await produce(broker, [{ headers }, {}]);
+    assert.deepEqual((await poll(x, 5_000)).ranges, ["1-1/1"]);
+    await broker.world.time.until(() =>
+      getQueue(broker).store.summary.dead === 1
+    );
+  },
+);

@@ -258,7 +258,11 @@ Deno.test("encodeBatch() returns what decodeBatches() was given", async () => {
   await fc.assert(fc.property(fc.array(record, { minLength: 1 }), (fields) => {
     const sent = fields.map((fields, offset) => ({ ...fields, offset }));
     const { records, count, longestBytes } = decodeValid(buildBatch(sent));
-    assert.deepEqual(checkRecords(records), { ok: true, count, longestBytes });
+    assert.partialDeepStrictEqual(checkRecords(records), {
+      ok: true,
+      count,
+      longestBytes,
+    });
     assert.deepEqual(parseBatches(encode(records)), [{
       attributes: 0,
       maxTimeMs: Math.max(...sent.map(({ timeMs }) => timeMs)),

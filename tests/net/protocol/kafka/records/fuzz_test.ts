@@ -56,7 +56,11 @@ Deno.test("decodeBatches() rejects a mutated batch or preserves its records", ()
     if (!result.ok) return;
     acceptedCount += 1;
     const { records, count, longestBytes } = result;
-    assert.deepEqual(checkRecords(records), { ok: true, count, longestBytes });
+    assert.partialDeepStrictEqual(checkRecords(records), {
+      ok: true,
+      count,
+      longestBytes,
+    });
     const encoded = encodeBatch(
       {
         baseOffset: 0,

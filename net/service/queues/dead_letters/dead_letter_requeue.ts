@@ -34,6 +34,7 @@ import {
 } from "../../../../core/log/record/record.ts";
 import { decodeRecord } from "../../../../core/log/record/record_walk.ts";
 import {
+  findUnreadableDueTime,
   NOT_BEFORE_HEADER,
   parseNotBefore,
 } from "../../../../core/log/record/job_headers.ts";
@@ -297,10 +298,12 @@ function listIdClaims(jobs: readonly RetriedLetter[]): IdClaim[] {
   });
 }
 
-/** Returns an encoded record without the delay that it has, if it is not due yet. */
+/** Returns an encoded record without the delay that it has, if it is unreadable or not due yet. */
 function removeDelay(encoded: Uint8Array, nowMs: number): Uint8Array {
   const record = decodeRecord(encoded, 0);
-  if (parseNotBefore(record.headers) <= nowMs) return encoded;
+  const isDue = parseNotBefore(record.headers) <= nowMs &&
+    findUnreadableDueTime(record.headers) === undefined;
+  if (isDue) return encoded;
   const headers = record.headers.filter(({ name }) =>
     name !== NOT_BEFORE_HEADER
   );

@@ -405,7 +405,10 @@ function startGroupExpiry(
   raftGroup: RaftGroup,
   { scheduler, logger }: Pick<Host, "scheduler" | "logger">,
 ): () => void {
-  const intervalMs = Math.min(INTERVAL_MAX_MS, raftGroup.groupExpiryMs);
+  const intervalMs = Math.min(
+    INTERVAL_MAX_MS,
+    raftGroup.groupExpiryMs ?? Infinity,
+  );
   const run = async (): Promise<void> => {
     cancel = scheduler.after(intervalMs, run);
     try {

@@ -13,6 +13,7 @@ import {
   withOutcome,
 } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
+import { EMPTY_GROUP_EXPIRY_MS } from "../../../../core/limits.ts";
 import { quoteName } from "../../../../core/names.ts";
 import { filterInSteps } from "../../../../core/timing/steps.ts";
 import type * as api from "../../../rpc/gen/proglog/v1/groups_pb.ts";
@@ -354,13 +355,15 @@ export async function deleteOffsets(
 }
 
 /**
- * Deletes the groups that have been idle for `groupExpiryMs`, and returns
- * their IDs. It does nothing on a follower. Rejects like `GroupReplica.execute`.
+ * Deletes the groups that have been idle for `groupExpiryMs`, and returns their IDs.
+ * Without that setting, it keeps every group that has a position. It does nothing on a follower. Rejects like `GroupReplica.execute`.
  */
 export async function expireGroups(
   raftGroup: RaftGroup,
 ): Promise<readonly string[]> {
-  const { replica, timeSlicer, groupExpiryMs } = raftGroup;
+  const { replica, timeSlicer } = raftGroup;
+  const keepsPositions = raftGroup.groupExpiryMs === undefined;
+  const groupExpiryMs = raftGroup.groupExpiryMs ?? EMPTY_GROUP_EXPIRY_MS;
   const { consumerGroups, expiryClock } = replica;
   if (consumerGroups.size === 0 || !replica.isLeader) return [];
   const leaderTerm = await raftGroup.leaderTerm.confirm();
@@ -373,6 +376,8 @@ export async function expireGroups(
     leaderTerm.throwIfAborted();
     const idle = chunk.filter((stored) =>
       consumerGroups.isIdle(stored, idleBeforeMs) &&
+      // Only a commit can give it a position, and the command then finds it active.
+      !(keepsPositions && consumerGroups.hasPosition(stored)) &&
       // Imported offsets wait for their consumers, which may still run elsewhere.
       (stored.offsets.size === 0 || consumerGroups.isUsed(stored.id)) &&
       currentMembers(raftGroup, stored.id).length === 0

@@ -599,8 +599,8 @@ export const EvictionBoundSchema: GenMessage<EvictionBound> = /*@__PURE__*/
  */
 export type TableUsage = Message<"proglog.v1.TableUsage"> & {
   /**
-   * "logs", "cursors", "queues", "groups", "producers", "transactional_id_bytes",
-   * "idempotency_keys" or "connections".
+   * "logs", "cursors", "queues", "groups", "group_bytes", "producers",
+   * "transactional_id_bytes", "idempotency_keys" or "connections".
    *
    * @generated from field: string name = 1;
    */

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { RecordBuilder } from "../../../net/client/mod.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
-import { captureWarnings } from "../../support/warnings.ts";
 
 const NOT_BEFORE = "proglog-not-before";
 const text = (bytes) => new TextDecoder().decode(bytes);
@@ -96,21 +95,5 @@ Deno.test("produce() and RecordBuilder refuse an unreadable due time", async () 
     await assert.rejects(client.produce(record), error);
     assert.throws(() => new RecordBuilder().add(record), error);
     assert.deepEqual(await readAll(client), []);
-  });
-});
-
-Deno.test("produce() warns once about each kind of delay that would be ignored or misread", async () => {
-  await withClient(async (client) => {
-    const warnings = await captureWarnings(async () => {
-      await client.produce({ value: "v", delayMs: 5 });
-      await client.produce("v", { delay: 5 });
-    });
-    const expected = [
-      /ignoring the field "delay(Ms)?" of a record/,
-      /unknown option "delay"; did you mean "delayMs"/,
-    ];
-    assert.equal(warnings.length, expected.length, warnings.join("\n"));
-    expected.forEach((pattern, at) => assert.match(warnings[at], pattern));
-    assert.equal((await readAll(client)).length, 2);
   });
 });

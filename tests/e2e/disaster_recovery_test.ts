@@ -178,6 +178,9 @@ async function recoverFromOne(cluster: Cluster, writer: Writer): Promise<void> {
     await run(workspace, "recover", directory, "--dry-run"),
     /node-3 has the most entries/,
   );
+  const unconfirmed = await workspace.run(["recover", directory]);
+  assert.equal(unconfirmed.code, 1);
+  assert.match(unconfirmed.stderr, /needs --yes/);
   await run(workspace, "recover", directory, "--yes");
   // Other tests may have taken the old ports in the meantime.
   await cluster.assignPorts();

@@ -33,6 +33,7 @@ const SECTIONS: Record<
       DEBITS,
       "--to",
       "0",
+      "--yes",
     );
     assert.match(await run("cluster usage"), /groups.*\n +root +1 /);
     await run("groups delete", { USER: "root" });

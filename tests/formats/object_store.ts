@@ -54,7 +54,7 @@ export async function checkContinuedBackup(
   await client.produce("packed at the old level", { log: NEW_LOG });
   await run("storage", "pack");
   await run("storage", "verify", "--deep");
-  await run("feature-level", "raise");
+  await run("feature-level", "raise", "--yes");
   await client.produce("packed at the highest level", { log: NEW_LOG });
   await run("storage", "pack");
   await client.produce("not packed", { log: NEW_LOG });

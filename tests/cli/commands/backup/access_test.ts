@@ -77,6 +77,7 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
             "deny",
             name,
             "produce:default",
+            "--yes",
             "--token-file",
             tokenFile,
           );

@@ -224,7 +224,7 @@ Deno.test("feature-level raise moves an upgraded cluster to the requested or the
     );
     assert.match((await raise("16")).err, /supports levels up to 15/);
     assert.deepEqual(await levelAndPin(node), [1, 5]);
-    assert.deepEqual(JSON.parse((await raise("5", "--json")).out), {
+    assert.deepEqual(JSON.parse((await raise("5", "--json", "--yes")).out), {
       level: 5,
       min_version: "0.5.0",
       pinned_level: 5,
@@ -233,7 +233,10 @@ Deno.test("feature-level raise moves an upgraded cluster to the requested or the
       done: true,
     });
     await node.client.unpinFeatureLevel();
-    assert.match((await raise()).out, /^raised the feature level from 5 to 15/);
+    assert.match(
+      (await raise("--yes")).out,
+      /^raised the feature level from 5 to 15/,
+    );
     assert.match((await raise("2")).out, /^the feature level is already 15/);
     assert.deepEqual(await levelAndPin(node), [15, 0]);
   }));

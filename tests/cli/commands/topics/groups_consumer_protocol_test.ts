@@ -92,7 +92,7 @@ Deno.test("proglog groups manages a group with the consumer protocol", async (t)
   );
 
   await t.step("reset and delete wait until the group is empty", async () => {
-    const lines = ["reset billing --to latest", "delete billing"];
+    const lines = ["reset billing --to latest --yes", "delete billing --yes"];
     for (const line of lines) {
       assert.match((await run(line)).err, /has members/);
     }

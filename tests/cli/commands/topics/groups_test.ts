@@ -102,7 +102,7 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
       ["2 --topic orders --partition 1", [0, 2, 0]],
     ] as const;
     for (const [position, offsets] of positions) {
-      await json(`reset billing --to ${position}`);
+      await json(`reset billing --to ${position} --yes`);
       assert.deepEqual(await readOffsets(), offsets, position);
       assert.equal(await billing.fetch("orders"), offsets[0]);
     }
@@ -158,7 +158,7 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
       "list",
       `describe ${name}`,
       `reset ${name} --to 0`,
-      `delete ${name}`,
+      `delete ${name} --yes`,
     ];
     for (const line of lines) {
       const { out } = await run(line);
@@ -178,7 +178,7 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
     assert.equal((await json("delete --owner alice")).deleted_count, 0);
     assert.match((await run("delete tmp-1 tmp-x")).err, /no consumer group/);
     assert.equal((await run("delete --prefix  --idle 0")).code, 2);
-    const { out } = await run("delete --prefix tmp- --idle 0");
+    const { out } = await run("delete --prefix tmp- --idle 0 --yes");
     assert.match(out, /^deleted 1001 groups\n[^]*and 901 more\n$/);
     assert.deepEqual(await listNames("--idle 0"), ["billing"]);
   });

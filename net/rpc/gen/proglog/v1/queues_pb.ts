@@ -2257,8 +2257,9 @@ export const Queues: GenService<{
     output: typeof ChangeJobsResponseSchema;
   },
   /**
-   * Turns open jobs into dead letters, and resolves dead jobs without running them. It
-   * needs the permission "admin" if another subject created the queue.
+   * Turns open jobs into dead letters. With the state DEAD or `is_letter`, it resolves dead
+   * jobs instead, so that they cannot be retried. It needs the permission "admin" if
+   * another subject created the queue.
    *
    * @generated from rpc proglog.v1.Queues.DiscardJobs
    */

@@ -2,9 +2,10 @@
 import { ProglogError } from "../../core/errors.ts";
 
 /**
- * Throws `invalid_argument` if a call has an argument, other than undefined, after those
- * in `names`. Such an argument may ask for a dry run, or follow the calling convention
- * of another library, in which the earlier arguments mean something else.
+ * Throws `invalid_argument` if a call has more arguments than `names`. Such an argument may
+ * ask for a dry run, or follow the convention of another library, in which the earlier
+ * ones mean something else. A call without parameters may be the callback of a promise,
+ * and so accepts undefined.
  * @internal
  */
 export function checkArgumentCount(
@@ -12,12 +13,11 @@ export function checkArgumentCount(
   args: ArrayLike<unknown>,
   names: readonly string[],
 ): void {
-  for (let index = names.length; index < args.length; index++) {
-    if (args[index] === undefined) continue;
-    const expected = names.length > 0 ? `(${names.join(", ")})` : "none";
-    throw new ProglogError(
-      "invalid_argument",
-      `Too many arguments for ${call}: it takes ${expected}`,
-    );
-  }
+  if (args.length <= names.length) return;
+  if (args.length === 1 && args[0] === undefined) return;
+  const expected = names.length > 0 ? `(${names.join(", ")})` : "none";
+  throw new ProglogError(
+    "invalid_argument",
+    `Too many arguments for ${call}: it takes ${expected}`,
+  );
 }

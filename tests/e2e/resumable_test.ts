@@ -12,7 +12,6 @@ import {
 import { Cluster } from "./support/cluster.ts";
 import { Workspace } from "./support/process.ts";
 import { readTestCertificates } from "../support/test_certificates.ts";
-import { captureWarnings } from "../support/warnings.ts";
 
 const EXAMPLE = join(
   import.meta.dirname ?? ".",
@@ -105,14 +104,11 @@ Deno.test("createResumableStore() stores streams that readers can join, leave an
         assert.equal(await store.acquire(id), "producer");
       },
     );
-    await t.step("an unknown option causes a warning", async () => {
-      const options = { url, tokn: "x", prefix: null as never };
-      const warnings = await captureWarnings(() =>
-        createResumableStore(options)
-      );
-      assert.deepEqual(warnings, [
-        'createResumableStore() ignores the unknown option "tokn"; did you mean "token"?',
-      ]);
+    await t.step("an unknown option is refused", () => {
+      const options = { url, tokn: "x" };
+      assert.throws(() => createResumableStore(options), {
+        details: { argument: "tokn", suggestion: "token" },
+      });
     });
     await t.step("a null ttlMs selects the default", async () => {
       await store.acquire("null-ttl", { ttlMs: null as never });

@@ -40,13 +40,13 @@ async function produce(client: ProglogClient, count: number): Promise<void> {
 /** Reads and acknowledges `count` records, then ends the subscription. */
 async function read(
   client: ProglogClient,
-  options: SubscribeOptions & { count: number },
+  { count, ...options }: SubscribeOptions & { count: number },
 ): Promise<string[]> {
   const values: string[] = [];
   for await (const record of client.subscribe(options)) {
     values.push(text.decode(record.value));
     record.ack();
-    if (values.length === options.count) break;
+    if (values.length === count) break;
   }
   return values;
 }

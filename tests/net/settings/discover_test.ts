@@ -96,14 +96,6 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
       { ...file, PROGLOG_ADDR: "c", PROGLOG_AS: "bob" },
       { addrs: ["c:8400"], clusterId: "c1", tls: files("own", "bob") },
     ],
-    "a context with a blank address": [
-      { ...file, PROGLOG_CONTEXT: "blank" },
-      { addrs: ["top:8400"], clusterId: "c1", tls: files("own") },
-    ],
-    "a context with no addresses": [
-      { ...file, PROGLOG_CONTEXT: "none" },
-      { addrs: ["127.0.0.1:0"], clusterId: "c1", tls: files("own") },
-    ],
     "a number as a switch": [{ ...file, PROGLOG_CONTEXT: "number" }, {
       addrs: ["127.0.0.1:9400"],
       clusterId: "c1",
@@ -136,6 +128,14 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
   // The command line takes its default paths from the environment of the process.
   const get = Deno.env.get;
   try {
+    for (const context of ["blank", "none"]) {
+      const variables = { ...file, PROGLOG_CONTEXT: context };
+      const env = (name) => variables[name];
+      await assert.rejects(
+        discoverCluster({ needs: "none", env }),
+        /addr .* is empty/,
+      );
+    }
     for (const [name, [given, expected]] of Object.entries(rows)) {
       const all = {
         CONFIG_DIR: `${root}/own`,

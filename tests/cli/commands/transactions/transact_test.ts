@@ -123,7 +123,7 @@ const INVALID_INPUTS: Record<
   ],
   "a JSON value as a record": [
     toInput({ records: ["x", { cents: 1 }] }),
-    /records\[1\]: cannot use the field "cents".*as a string/,
+    /records\[1\]: unknown field "cents".*as a string/,
   ],
 };
 

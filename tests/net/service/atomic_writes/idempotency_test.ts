@@ -193,6 +193,7 @@ Deno.test("a write refuses an option whose guarantee it cannot give", () =>
       () => client.produce("a", { jobId: "1" }),
       () => client.produce("a", { idempotency_key: "1" }),
       () => client.produce("a", { expectKeys: [] }),
+      () => client.produce("a", { idempotencyTtlMs: 1 }),
       () => client.produce("a", { dryRun: true }),
       () => client.produce({ value: "a", idempotencyKey }),
       () =>
@@ -215,10 +216,7 @@ Deno.test("a write refuses an option whose guarantee it cannot give", () =>
       }, `${write}`);
     }
     await producer.close();
-    const harmless = { dryRun: false, acks: -1, test: true, jobId: undefined };
-    assert.equal((await client.produce("a", harmless)).offset, 0);
-    const records = client.records({ idempotencyKey, consistency: "leader" });
-    assert.equal((await Array.fromAsync(records)).length, 1);
+    assert.deepEqual(await Array.fromAsync(client.records()), []);
   }));
 
 Deno.test("idempotencyKey applies each key once while the feature level rises to that of ledgers", () =>

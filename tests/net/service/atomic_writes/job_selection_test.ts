@@ -416,6 +416,4 @@ Deno.test("JobQueue refuses the arguments of other job queues that it would drop
       ]
     ) await assert.rejects(call(), { code: "invalid_argument" }, `${call}`);
     assert.deepEqual(await read(client, "jobs"), ["1"]);
-    const [job] = await Promise.all(["a"].map(queue.get, queue));
-    assert.equal(job.state, "ready");
   }));

@@ -74,7 +74,7 @@ Deno.test("a restored job that was corrected and resolved does not show its orig
   await using cluster = await TestCluster.start();
   await addCorrectedJob(cluster);
   await runJob(cluster, "t0", true);
-  await run(cluster, "queues discard t0 --id a --yes");
+  await run(cluster, "queues discard t0 --id a --dead --yes");
   await restore(cluster, 1);
   await restore(cluster, 2);
   const details = await run(cluster, "queues show t2 --id a");

@@ -322,7 +322,7 @@ testSingle(
         queues[operation](call, { ...QUEUE, page: "", ...request }),
       );
     const change = (operation, offsets) =>
-      send(operation, { offsets, ids: [], state: 0, reason: "" });
+      send(operation, { offsets, ids: [], state: JobState.DEAD, reason: "" });
     const listDead = async () =>
       (await send("listJobs", { state: JobState.DEAD, limit: 0 })).jobs
         .map(({ offset }) => offset);

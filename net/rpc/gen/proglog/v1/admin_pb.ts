@@ -2486,7 +2486,8 @@ export const Admin: GenService<{
   },
   /**
    * Prepares the receiving agent for a stop that clients do not notice: it hands over
-   * leadership and reports "not ready" to balancers. It remains a member.
+   * leadership and reports "not ready" to balancers. It remains a member. It fails with
+   * INVALID_ARGUMENT if the stop would endanger the majority.
    *
    * @generated from rpc proglog.v1.Admin.Drain
    */

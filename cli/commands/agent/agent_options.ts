@@ -230,7 +230,7 @@ function kafkaOptions() {
     )).addOption(
       new Option(
         "--kafka-offload <when>",
-        "when the leader sends Kafka consumers to followers, even without a matching client.rack (default: busy)",
+        "when the leader sends Kafka consumers to followers, even without a matching client.rack (default: never)",
       ).choices(OFFLOAD_MODES),
     );
 }

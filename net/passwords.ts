@@ -27,6 +27,8 @@ export const SCRAM_MECHANISMS: readonly ScramMechanism[] = [
 export const ITERATIONS_MIN = 4096;
 /** The maximum number of iterations, as in Kafka. */
 export const ITERATIONS_MAX = 16_384;
+/** The minimum length of a new password. */
+const PASSWORD_CHARS_MIN = 8;
 /** The hash function of each mechanism. */
 export const SCRAM_HASHES = {
   "SCRAM-SHA-256": { name: "sha256", webName: "SHA-256", sizeBytes: 32 },
@@ -37,7 +39,7 @@ const SALT_SEED_BYTES = 17;
 const SALT_BITS = 130;
 const UTF8 = new TextEncoder();
 
-/** Derives a credential from a password, with a random salt. */
+/** Derives a credential from a new password, with a random salt. Rejects a short one. */
 export async function derivePassword(
   text: string,
   { mechanism, iterations = ITERATIONS_MIN }: {
@@ -45,8 +47,11 @@ export async function derivePassword(
     readonly iterations?: number | undefined;
   },
 ): Promise<PasswordHash> {
-  if (text === "") {
-    throw new ProglogError("invalid_argument", "The password is empty");
+  if ([...text].length < PASSWORD_CHARS_MIN) {
+    throw new ProglogError(
+      "invalid_argument",
+      `The password is too short: it needs at least ${PASSWORD_CHARS_MIN} characters`,
+    );
   }
   const problem = findIterationsProblem(iterations);
   if (problem !== undefined) {

@@ -57,7 +57,10 @@ import { checkArgumentCount } from "./arguments.ts";
 export interface AccessChangeOptions {
   /** Whether to apply or only preview the change. Defaults to "do". */
   readonly mode?: Mode | undefined;
-  /** Allows a change that locks the caller out or leaves no administrator. */
+  /**
+   * Allows a change that locks the caller out, that gives a token or password to a name
+   * in policy.csv, or that lets a new user inherit what a deleted one owned.
+   */
   readonly force?: boolean | undefined;
   /** The revision that the state must have. Otherwise the call fails with `conflict`. */
   readonly expectRevision?: number | undefined;

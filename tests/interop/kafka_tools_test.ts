@@ -129,7 +129,7 @@ const KCAT_STEPS: Record<string, (cluster: KafkaCluster) => Promise<void>> = {
   },
 
   async "logs in with a password and each mechanism"(cluster) {
-    const password = "p,=ä";
+    const password = "pass,=wörd";
     await using client = clusterClient(cluster.nodes);
     await client.access.setPassword({ subject: "alice", password });
     await cluster.nodes.run("logs", "create", "alice-login");

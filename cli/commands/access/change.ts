@@ -57,7 +57,7 @@ function defineForcible(name: string, help: Help) {
   return addClientOptions(defineCommand(name, help)).addOption(commandLineOnly(
     new Option(
       "--force",
-      "allow a change that locks you out or leaves no administrator",
+      "allow a change that locks you out, or gives a user the access of its name in policy.csv or of a deleted user",
     ),
   ));
 }

@@ -20,7 +20,7 @@ import {
   type NewToken,
   unwrap,
 } from "./access_forms.ts";
-import { call } from "./api.ts";
+import { call, CallError } from "./api.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import { getNowMs } from "./clock.ts";
 import { errorMessage, formatCount, formatTime } from "./format.ts";
@@ -341,6 +341,8 @@ function AccessDialog({ form, onDone, onClose }: Props) {
     fields.map(({ choices }) => choices?.[0] ?? ""),
   );
   const [token] = useState(createToken);
+  const [refusedKey, setRefusedKey] = useState<string>();
+  const [forcedKey, setForcedKey] = useState<string>();
   let changes: EntryChange[] | undefined;
   let problem = "";
   const missing = fields.find(({ isOptional }, index) =>
@@ -351,6 +353,14 @@ function AccessDialog({ form, onDone, onClose }: Props) {
   } catch (error) {
     problem = errorMessage(error);
   }
+  // Consent applies to one request, and ends when the user edits the form.
+  const key = JSON.stringify(changes);
+  const isForced = key !== undefined && forcedKey === key;
+  const handlePreviewError = (error: unknown) => {
+    const kind = error instanceof CallError && error.info.metadata?.["kind"];
+    if (kind === "access_consent") setRefusedKey(key);
+  };
+  const request = changes && { changes, ...isForced && { force: true } };
   const hasToken = changes?.some(({ entry }) => entry.secret === token.secret);
   const handleDone = (result: AccessResult) =>
     onDone({ ...result, token: hasToken ? token.secret : undefined });
@@ -364,11 +374,17 @@ function AccessDialog({ form, onDone, onClose }: Props) {
   return html`
     <${ChangeDialog} title=${title} description=${description}
       confirmLabel=${removalLabel ?? "Apply"} isHarmless=${!removalLabel}
-      method="proglog.v1.Access/Change" request=${changes && { changes }}
+      method="proglog.v1.Access/Change" request=${request}
+      onPreviewError=${handlePreviewError}
       renderResult=${renderPreview} onClose=${onClose} onDone=${handleDone}>
       ${inputs}
       ${missing && html`<p class="quiet">“${missing.label}” is required.</p>`}
       ${problem && html`<p class="bad">${problem}</p>`}
+      ${changes && refusedKey === key && html`
+        <label class="choice"><input type="checkbox" checked=${isForced}
+          onChange=${() => setForcedKey(isForced ? undefined : key)} />
+          Force this change: give the user the access that comes with its name</label>
+      `}
       ${fields.length > 0 && changes &&
         html`<${UnknownUserNote} change=${changes[0]} />`}
       </${ChangeDialog}>

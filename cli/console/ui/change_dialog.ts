@@ -65,6 +65,8 @@ interface Props extends Change {
   readonly renderResult?: (result: Result) => ComponentChild;
   /** Throws if a successful response says that the change is not made. */
   readonly checkResult?: (result: Result) => void;
+  /** Receives the error of a preview that has failed. */
+  readonly onPreviewError?: (error: unknown) => void;
   readonly onClose: () => void;
   readonly onDone?: (result: Result) => void;
   /** The form fields of the dialog. */
@@ -212,7 +214,7 @@ function isPlanChanged(error: unknown): error is CallError {
 
 async function toPreview(
   dryRun: Promise<Result>,
-  { renderResult }: Props,
+  { renderResult, onPreviewError }: Props,
 ): Promise<Preview> {
   try {
     const result = await dryRun;
@@ -223,6 +225,7 @@ async function toPreview(
       }
       : { kind: "done", result };
   } catch (error) {
+    onPreviewError?.(error);
     return { kind: "failed", message: errorMessage(error) };
   }
 }

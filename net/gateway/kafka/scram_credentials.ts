@@ -17,6 +17,7 @@ import {
   reportAdminError,
 } from "./admin_results.ts";
 import type { ErrorFields, ErrorTable } from "./errors.ts";
+import { isProglogError } from "../../../core/errors.ts";
 import {
   type KafkaCall,
   type KafkaContext,
@@ -134,7 +135,18 @@ async function alterCredentials(
       return NOT_FOUND;
     }
   }
-  await access.change(call, { changes });
+  try {
+    await access.change(call, { changes });
+  } catch (error) {
+    if (!isProglogError(error) || error.details["kind"] !== "access_consent") {
+      throw error;
+    }
+    // Kafka's request has no field with which to consent.
+    return {
+      errorCode: KAFKA_ERROR.UNACCEPTABLE_CREDENTIAL,
+      errorMessage: `${error.message} with \`proglog users password set\``,
+    };
+  }
   return undefined;
 }
 

@@ -4,7 +4,6 @@
  */
 import { isRevocation } from "../../../core/cluster/access/changes.ts";
 import {
-  formatGrant,
   formatPermission,
   type Permission,
 } from "../../../core/cluster/access/notation.ts";
@@ -23,11 +22,7 @@ import { describeEntry } from "../../../core/cluster/access/validation.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { ACCESS_BYTES_MAX } from "../../../core/limits.ts";
 import { quoteName } from "../../../core/names.ts";
-import {
-  type Credential,
-  findRejection,
-  toTokenId,
-} from "../access/credentials.ts";
+import { type Credential, toTokenId } from "../access/credentials.ts";
 import { ANY_LOG } from "../access/guard.ts";
 import type { AccessRules } from "../access/rules/access_rules.ts";
 import { appliesToResource } from "../access/rules/action_rules.ts";
@@ -130,49 +125,6 @@ export async function checkAuthority(
       { details: { kind: "access_change", change: plan.findChange(effect) } },
     );
   }
-}
-
-/**
- * Throws `invalid_argument` if the caller could not undo a plan. Only an administrator
- * can affect another one, so this also protects the last administrator.
- */
-export function checkLockout(plan: AccessPlan, context: ChangeContext): void {
-  const loss = findLoss(plan, context);
-  if (loss === undefined) return;
-  throw new ProglogError(
-    "invalid_argument",
-    `Cannot change access: ${
-      quoteName(context.subject)
-    } would ${loss}, and could not undo that; let another administrator make the change, or use --force`,
-    { details: { kind: "access_lockout" } },
-  );
-}
-
-function findLoss(
-  { view }: AccessPlan,
-  { rules, subject, credential, nowMs }: ChangeContext,
-): Refusal {
-  // A caller knows the password that it sets.
-  const keepsPassword = credential?.kind === "password" &&
-    hasAny(view.listOf("password", subject));
-  const untilMs = view.findToken(credential?.id ?? "")?.untilMs ?? Infinity;
-  if (
-    untilMs <= nowMs ||
-    findRejection(view, subject, keepsPassword ? undefined : credential)
-  ) {
-    return "lock itself out";
-  }
-  const after = rules.over(view);
-  const lost = (["admin", "alter"] as const).find((action) =>
-    rules.decide(subject, ANY_LOG, action).isAllowed &&
-    !after.decide(subject, ANY_LOG, action).isAllowed
-  );
-  if (lost !== undefined) return `lose ${lost}:cluster`;
-  const known = new Set(rules.listDenials(subject).map(formatGrant));
-  const denial = after.listDenials(subject).find((grant) =>
-    grant.principal.kind !== "everyone" && !known.has(formatGrant(grant))
-  );
-  return denial && `be denied ${formatPermission(denial)}`;
 }
 
 /** Checks the effects of one plan. */

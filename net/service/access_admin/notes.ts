@@ -241,7 +241,7 @@ class Impact {
   *#scanRemoval(entry: AccessEntry): Search<string> {
     switch (entry.kind) {
       case "user":
-        return yield this.#describeInheritance(entry.subject);
+        return;
       case "token":
       case "password":
       case "certificate":
@@ -388,15 +388,6 @@ class Impact {
       if (count > 0) continue;
       yield* describe(subject, toSample(selector)).map((note) => note + suffix);
     }
-  }
-
-  /** Warns if a later user with the name of a deleted one would own resources. */
-  #describeInheritance(subject: string): string | undefined {
-    const { view } = this.#after;
-    if (view.isGrantsOnly || !this.#change.context.isOwner(subject)) {
-      return undefined;
-    }
-    return `the name ${subject} still owns cursors, queues, groups or transactional IDs, which a new user with this name would inherit`;
   }
 
   /** Names the credentials with which a subject can still authenticate. */

@@ -36,9 +36,9 @@ import {
   checkAuthority,
   checkCredentialIds,
   checkDenials,
-  checkLockout,
   checkNames,
 } from "./authority.ts";
+import { checkConsent } from "./consent.ts";
 import { toOutcome } from "./entries.ts";
 import { type CheckedChange, listChangeNotes } from "./notes.ts";
 import { listIssued, planChanges, toKey } from "./plan.ts";
@@ -181,7 +181,7 @@ export class AccessWriter {
     checkCredentialIds(plan);
     if (task.authority === "caller") {
       await checkAuthority(plan, context);
-      if (!request.force) checkLockout(plan, context);
+      if (!request.force) checkConsent(plan, context);
     }
     const issued = await listIssued(plan, context);
     const result = {

@@ -229,7 +229,7 @@ Deno.test("an agent serves a listener of each protocol", async (t) => {
     });
 
     const { token } = await root.access
-      .createUser({ subject: "root", token: {} });
+      .createUser({ subject: "root", token: {} }, { force: true });
 
     await t.step(
       "SASL listeners need a login, even with a certificate",

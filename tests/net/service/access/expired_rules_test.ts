@@ -140,7 +140,9 @@ Deno.test("nodes confirm their rules and serve reads while all disks are full", 
 Deno.test("a login without a leader succeeds or is retriable", async () => {
   const cluster = await startCluster(undefined, { ageMaxMs: 60_000 });
   const { follower: { service: { authenticator }, replica }, world } = cluster;
-  const hash = await derivePassword("text", { mechanism: "SCRAM-SHA-256" });
+  const hash = await derivePassword("long text", {
+    mechanism: "SCRAM-SHA-256",
+  });
   const toEntries = (subject: string, state = "enabled") => [
     {
       kind: "user",
@@ -178,7 +180,12 @@ Deno.test("a login without a leader succeeds or is retriable", async () => {
     passwords,
   };
   const logInAll = async () => {
-    const results = [`\0${TOKEN}`, "old\0text", "new\0text", "enabled\0text"]
+    const results = [
+      `\0${TOKEN}`,
+      "old\0long text",
+      "new\0long text",
+      "enabled\0long text",
+    ]
       .map((text) =>
         startMechanism("PLAIN", context)(
           Buffer.from(`\0${text}`),

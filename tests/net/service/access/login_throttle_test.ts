@@ -48,7 +48,10 @@ Deno.test("LoginThrottle limits the guesses of a network without locking the use
 
 Deno.test("PasswordVerifier bounds its queue, and its decoys resemble stored credentials", async () => {
   const [time, access] = [new VirtualTime(), new AccessState()];
-  const hash = await derivePassword("secret", { mechanism, iterations: 4_100 });
+  const hash = await derivePassword("long secret", {
+    mechanism,
+    iterations: 4_100,
+  });
   access.change([{
     operation: "put",
     entry: { kind: "password", subject: "alice", createdBy: "", ...hash },
@@ -69,7 +72,7 @@ Deno.test("PasswordVerifier bounds its queue, and its decoys resemble stored cre
   const results = await Promise.allSettled(
     Array.from(
       { length: 257 },
-      (_, n) => verifier.checkText(attempt(`host${n}:1`), "secret"),
+      (_, n) => verifier.checkText(attempt(`host${n}:1`), "long secret"),
     ),
   );
   assert.deepEqual(results.flatMap(({ reason }) => reason?.code ?? []), [
@@ -79,7 +82,7 @@ Deno.test("PasswordVerifier bounds its queue, and its decoys resemble stored cre
 
 Deno.test("saltPassword() hashes outside the event loop's thread", async () => {
   const [startMs, startCpuMs] = [performance.now(), threadCpuMs()];
-  await saltPassword("secret", {
+  await saltPassword("long secret", {
     mechanism,
     iterations: 1_000_000,
     salt: new Uint8Array(16),

@@ -77,14 +77,14 @@ Deno.test("the session of a password needs a gossip key, and ends when the passw
     // Hashing takes real time, so the hashes are computed outside the virtual time.
     const parameters = { mechanism: "SCRAM-SHA-512" };
     const hashes = [
-      await derivePassword("same", parameters),
-      await derivePassword("same", parameters),
+      await derivePassword("the same text", parameters),
+      await derivePassword("the same text", parameters),
     ];
     const set = (hash) =>
       change([put({ kind: "password", subject: "ann", ...hash })]);
     await set(hashes[0]);
     const [stored] = cluster.leader.replica.access.listOf("password", "ann");
-    const secret = await findClientKey("same", stored);
+    const secret = await findClientKey("the same text", stored);
     const nowMs = Math.floor(cluster.world.time.wallMs());
     const [session, guessed] = ["key", undefined].map((gossipKey) =>
       formatSession(

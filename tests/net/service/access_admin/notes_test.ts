@@ -13,7 +13,6 @@ import {
   remove,
   role,
   token,
-  user,
 } from "../access/changes.ts";
 import { startCluster, withGroups, withQueues } from "../access/operation.ts";
 
@@ -71,16 +70,15 @@ Deno.test("every removal reports the access that remains", () =>
         "alice still has consume:group:own: alice created it",
       ],
     );
-    await change(put(token("alice", "first")), put(token("alice", "second")));
+    await call("change", {
+      changes: ["first", "second"].map((text) => put(token("alice", text))),
+      force: true,
+    });
     assert.deepEqual(await change(remove(token("alice", "first"))), [
       `alice can still authenticate with the token ${
         hashToken("second").slice(0, 12)
       }`,
     ]);
-    assert.match(
-      (await change(remove(user("alice")))).join(),
-      /^the name alice still owns/,
-    );
 
     // A manager learns nothing about resources to which it has no access.
     await change(put(grant("allow manager alter:cluster")));

@@ -88,8 +88,8 @@ export type AccessEntry = Message<"proglog.v1.AccessEntry"> & {
   hash: string;
 
   /**
-   * In requests: a random token of at least 32 characters, or a password. The leader hashes
-   * it. A request has at most 16 such passwords.
+   * In requests: a random token of at least 32 characters, or a password of at least 8.
+   * The leader hashes it. A request has at most 16 such passwords.
    *
    * @generated from field: string secret = 9;
    */
@@ -424,7 +424,8 @@ export type ChangeAccessRequest = Message<"proglog.v1.ChangeAccessRequest"> & {
   dryRun: boolean;
 
   /**
-   * Allows a change that locks the caller out or leaves no administrator.
+   * Allows a change that locks the caller out, that gives a token or password to a name in
+   * policy.csv, or that lets a new user inherit what a deleted one owned.
    *
    * @generated from field: bool force = 3;
    */

@@ -61,8 +61,8 @@ export function checkChangeMode(
   name: string,
 ): "do" | "dry_run" | Required<Confirmable> {
   if (value === "dry_run") return value;
-  if (value === "do" || value === undefined || value === null) return "do";
-  const scope = typeof value === "object" ? findScope(value) : undefined;
+  if (value === "do" || value === undefined) return "do";
+  const scope = findScope(Object(value));
   if (typeof scope === "object" && scope !== null) {
     return { scope: checkScope(scope, `${name}.scope`) };
   }

@@ -187,7 +187,8 @@ Deno.test("a confirmed discard covers a selection of several requests", () =>
 Deno.test("a call rejects a mode that is not the result of a dry run", () =>
   withJobsLog(async ({ client }) => {
     const applied = await client.trim({ log, before: 0 });
-    for (const mode of [applied, {}, { scope: {} }, { dryRun: true }, true]) {
+    const modes = [applied, {}, { scope: {} }, { dryRun: true }, true, null];
+    for (const mode of modes) {
       await assert.rejects(client.topics.delete(log, mode), {
         code: "invalid_argument",
       });

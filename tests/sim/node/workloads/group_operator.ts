@@ -76,11 +76,11 @@ export class GroupOperator implements Workload {
     const { client, random, world } = this.#context.machine;
     const { partition, history } = log;
     const offset = random.below(history.acknowledgedEnd + 1);
-    const { moves } = await client.groups.reset(
-      this.#groupId,
-      { topics: [MAIN_TOPIC], partitions: [partition], offset },
-      mode,
-    );
+    const target = { topics: [MAIN_TOPIC], partitions: [partition], offset };
+    const reset = (mode) => client.groups.reset(this.#groupId, target, mode);
+    // Nobody else moves the group, so no leader may refuse the plan of a former one.
+    const isConfirmed = mode === "do" && offset % 2 === 1;
+    const { moves } = await reset(isConfirmed ? await reset("dry_run") : mode);
     this.#expect("the number of moves", moves.length, 1);
     const [{ fromOffset, toOffset }] = moves;
     this.#expect("the old offset", fromOffset, this.#offsets.get(partition));

@@ -69,12 +69,14 @@ export function isInvalidRequest(error: unknown): boolean {
     (error.code === "invalid_argument" || error.code === "too_large");
 }
 
-/** The kinds of errors that arise in the caller's own process. */
+/** The kinds of errors that arise in the caller's own process or its schema registry. */
 const LOCAL_KINDS: ReadonlySet<unknown> = new Set<ErrorKind>([
   "client_closed",
   "input_file",
   "output",
   "producer_full",
+  "schema_registry",
+  "schema_undecodable",
   "spawn",
 ]);
 

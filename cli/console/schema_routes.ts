@@ -9,17 +9,20 @@ import { formatPermission } from "../../core/cluster/access/notation.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { SLICE_MS } from "../../core/timing/time_slicer.ts";
 import type { ProglogClient } from "../../net/client/client.ts";
-import { encodeKey } from "../schemas/keys.ts";
+import { encodeKey, fitsKey, listKeyEncoders } from "../schemas/keys.ts";
+import { PlainWriteCheck } from "../schemas/plain_writes.ts";
 import type {
   DecodeResult,
+  Encoder,
   FieldRole,
-  RecordField,
   Schemas,
-  SchemaSelector,
+  StoredField,
+  TopicField,
 } from "../schemas/types.ts";
 import {
   DECODE_FIELDS_MAX,
   type DecodeResponse,
+  type EncodeRequest,
   type EncodeResponse,
   type RegistryFailure,
   type SubjectResponse,
@@ -42,6 +45,7 @@ type Handler = (
   schemas: Schemas,
   topic: string,
   request: Fields,
+  client: ProglogClient,
 ) => Promise<unknown>;
 
 /** Returns the routes by path. Without a registry, there are none. */
@@ -55,7 +59,7 @@ export function createSchemaRoutes(
       const request = parseObject(body, "body");
       const topic = parseString(request["topic"], "topic");
       await authorize(client, action, topic);
-      return await handle(schemas, topic, request);
+      return await handle(schemas, topic, request, client);
     };
   return new Map([
     ["/schemas/decode", createRoute("consume", decode)],
@@ -81,7 +85,7 @@ async function authorize(
 
 async function decode(
   schemas: Schemas,
-  _topic: string,
+  topic: string,
   request: Fields,
 ): Promise<DecodeResponse | RegistryFailure> {
   const fields = parseArray(request["fields"], "fields", DECODE_FIELDS_MAX);
@@ -92,7 +96,7 @@ async function decode(
     const field = parseField(item);
     let result: DecodeResult;
     try {
-      result = await schemas.decode(field);
+      result = await schemas.decode({ ...field, topic });
     } catch (error) {
       return toRegistryFailure(error);
     }
@@ -111,13 +115,20 @@ async function describeSubject(
   schemas: Schemas,
   topic: string,
   request: Fields,
+  client: ProglogClient,
 ): Promise<SubjectResponse | RegistryFailure> {
-  const subject = `${topic}-${parseRole(request["role"])}`;
+  const field = { topic, role: parseRole(request["role"]) };
   try {
-    const versions = await schemas.listVersions(subject);
-    if (versions.length === 0) return { subject, versions };
+    const { subject, versions } = await schemas.listVersions(
+      await schemas.findSubject(field),
+    );
+    if (versions.length === 0) {
+      const objection = await new PlainWriteCheck(client, schemas, topic)
+        .findObjection(field.role, subject);
+      return { subject, versions, objection };
+    }
     const version = versions.at(-1);
-    const encoder = await schemas.findEncoder({ subject, version });
+    const encoder = await schemas.findEncoder({ subject, version }, field);
     return { subject, versions, format: encoder?.format };
   } catch (error) {
     return toRegistryFailure(error);
@@ -131,28 +142,65 @@ async function encode(
 ): Promise<EncodeResponse | RegistryFailure> {
   const role = parseRole(request["role"]);
   const json = parseString(request["json"], "json");
-  const selector = parseSelector(request["schema"], `${topic}-${role}`);
-  const encoder = await schemas.findEncoder(selector).catch(toRegistryFailure);
+  const choice = parseChoice(request["schema"]);
+  const found = await findEncoders(schemas, choice, {
+    field: { topic, role },
+    isTombstone: role === "key" && request["isTombstone"] === true,
+  }).catch(toRegistryFailure);
+  if ("registryFailure" in found) return found;
+  const { encoder, name, others } = found;
   if (encoder === undefined) {
-    const name = "id" in selector
-      ? `schema ${selector.id}`
-      : `version ${selector.version} of ${selector.subject}`;
     throw new ProglogError(
       "not_found",
       `Cannot encode the ${role}: the registry has no ${name}`,
     );
   }
-  if ("registryFailure" in encoder) return encoder;
+  if (encoder.refusal !== undefined) throw encoder.refusal;
   try {
     const bytes = role === "key"
       ? encodeKey(encoder, json)
       : encoder.encode(json);
-    return { bytes: Buffer.from(bytes).toString("base64") };
+    const otherKeys = others.filter((other) => fitsKey(other, json))
+      .map((other) => encodeKey(other, json).toBase64());
+    return { bytes: bytes.toBase64(), otherKeys };
   } catch (cause) {
     if (!isProglogError(cause)) throw cause;
     const message = `Cannot encode the ${role}: ${cause.message}`;
     throw new ProglogError(cause.code, message, { cause });
   }
+}
+
+/** The encoder that a request selects, and the name of its schema. */
+interface FoundEncoders {
+  readonly encoder: Encoder | undefined;
+  readonly name: string;
+  /** For the key of a tombstone, the encoders of the subject's other versions. */
+  readonly others: readonly Encoder[];
+}
+
+/** Finds the encoders of a request, which can name no subject but its topic's. */
+async function findEncoders(
+  schemas: Schemas,
+  choice: EncodeRequest["schema"],
+  { field, isTombstone }: {
+    readonly field: TopicField;
+    readonly isTombstone: boolean;
+  },
+): Promise<FoundEncoders> {
+  if ("id" in choice) {
+    const encoder = await schemas.findEncoder(choice, field);
+    return { encoder, name: `schema ${choice.id}`, others: [] };
+  }
+  const selector = { ...choice, subject: await schemas.findSubject(field) };
+  const encoder = await schemas.findEncoder(selector, field);
+  const all = isTombstone
+    ? await listKeyEncoders(schemas, field.topic, selector)
+    : [];
+  return {
+    encoder,
+    name: `version ${choice.version} of ${selector.subject}`,
+    others: all.filter(({ schema }) => schema.id !== encoder?.schema.id),
+  };
 }
 
 /** Returns the response for an error of the registry, and rethrows any other. */
@@ -161,11 +209,10 @@ function toRegistryFailure(error: unknown): RegistryFailure {
   return { registryFailure: error.message };
 }
 
-/** Parses the choice of a schema. A request can name no subject but its topic's. */
-function parseSelector(value: unknown, subject: string): SchemaSelector {
+function parseChoice(value: unknown): EncodeRequest["schema"] {
   const { id, version, message: name } = parseObject(value, "schema");
   const message = name === undefined ? undefined : parseString(name, "message");
-  if (isWholeNumber(version)) return { subject, version, message };
+  if (isWholeNumber(version)) return { version, message };
   if (isWholeNumber(id) || isGuid(id)) return { id, message };
   throw invalidRequestError("schema", "a version, an ID or a GUID");
 }
@@ -178,7 +225,7 @@ function isGuid(value: unknown): value is string {
   return typeof value === "string" && /^[0-9a-f-]{36}$/i.test(value);
 }
 
-function parseField(value: unknown): RecordField {
+function parseField(value: unknown): StoredField {
   const { role, bytes, headers } = parseObject(value, "field");
   return {
     role: parseRole(role),

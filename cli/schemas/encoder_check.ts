@@ -13,9 +13,10 @@ interface ExpectedSchema {
   readonly id: number | string;
   /** The result of `formatResponse`. */
   readonly response: string;
-  /** The subject and version by which it was found, if not by its ID. */
-  readonly subject?: string;
-  readonly version?: number | undefined;
+  /** The subject that selects the context of the ID. */
+  readonly subject: string | undefined;
+  /** The version of `subject`, if the schema was selected by that and not by its ID. */
+  readonly selected?: { readonly version?: number | undefined } | undefined;
 }
 
 /** Returns the function `Encoder.confirm` for a schema. */
@@ -46,15 +47,19 @@ export function createEncoderCheck(
 /** Returns an error if the registry lacks the schema. An outage proves nothing. */
 async function findChange(
   registry: Registry,
-  { id, response, subject, version }: ExpectedSchema,
+  { id, response, subject, selected }: ExpectedSchema,
 ): Promise<ProglogError | undefined> {
+  const options = { isCheck: true };
   let change: string;
   try {
-    const found = await registry.findById(id);
+    const found = await registry.findById(id, subject, options);
     if (found && formatResponse(found) === response) return undefined;
-    if (found && subject !== undefined) {
+    if (found && selected && subject !== undefined) {
       // A registry may format the same schema differently in its two responses.
-      const again = await registry.findVersion(subject, version);
+      const again = await registry.findVersion({
+        subject,
+        version: selected.version,
+      }, options);
       if (again?.id === id && formatResponse(again) === response) {
         return undefined;
       }

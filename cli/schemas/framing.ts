@@ -6,13 +6,13 @@
  *     | 0x01 | GUID, 16 bytes          | message indexes |
  */
 import { concatBytes } from "../../core/bytes/bytes.ts";
-import type { FieldRole, RecordField } from "./types.ts";
+import type { FieldRole, StoredField, Undecodable } from "./types.ts";
 import { formatUuid, parseUuid } from "./uuid.ts";
 
 const ID_MAGIC = 0;
 const GUID_MAGIC = 1;
 /** The size of the magic byte and a numeric ID. */
-const ID_BYTES = 5;
+export const ID_BYTES = 5;
 /** The size of the magic byte and a GUID. */
 const GUID_BYTES = 17;
 
@@ -36,8 +36,8 @@ export interface Frame {
  * may be empty, as that of a Protobuf message with only zero values is.
  */
 export function readFrame(
-  { role, bytes, headers }: RecordField,
-): Frame | { kind: "plain" } | { kind: "undecodable"; reason: string } {
+  { role, bytes, headers }: StoredField,
+): Frame | { kind: "plain" } | Undecodable {
   const name = HEADER_NAMES[role];
   const header = headers.findLast((header) => header.name === name)?.value;
   if (header === undefined || header.length === 0) {
@@ -50,10 +50,19 @@ export function readFrame(
   const id = readId(header) ?? readGuid(header);
   if (id === undefined) {
     const reason = `the header ${name} has neither a schema ID nor a GUID`;
-    return { kind: "undecodable", reason };
+    return { kind: "undecodable", fault: "data", reason };
   }
   const end = typeof id === "number" ? ID_BYTES : GUID_BYTES;
   return { kind: "framed", id, payload: bytes, indexes: header.subarray(end) };
+}
+
+/** Reports whether a key or value seems to name a schema, in its bytes or in a header. */
+export function looksEncoded({ role, bytes, headers }: StoredField): boolean {
+  // IDs are positive and small, which excludes most other binary data.
+  const hasPrefix = bytes.length >= ID_BYTES && bytes[0] === ID_MAGIC &&
+    bytes[1] === 0 && bytes.subarray(2, ID_BYTES).some(Boolean);
+  return hasPrefix ||
+    headers.some(({ name }) => name === HEADER_NAMES[role]);
 }
 
 /** Returns the prefix or the header value that names a schema and its message. */

@@ -1,6 +1,6 @@
 /** Encodes the keys that people type, in the commands and the console. */
 import { isProglogError } from "../../core/errors.ts";
-import type { Encoder } from "./types.ts";
+import type { Encoder, Schemas, SubjectSelector } from "./types.ts";
 
 const MAY_BE_JSON = /^\s*(["[{]|(true|false|null|-?\d[\d.eE+-]*)\s*$)/;
 
@@ -23,4 +23,39 @@ export function encodeKey(encoder: Encoder, text: string): Uint8Array {
   }
   // Both have failed. This throws the error for the text as it was typed.
   return encoder.encode(text);
+}
+
+/**
+ * Returns an encoder for each version of a subject of keys, the oldest first. It includes
+ * the deleted versions, because their records remain.
+ */
+export async function listKeyEncoders(
+  schemas: Schemas,
+  topic: string,
+  { subject: name, message }: SubjectSelector,
+): Promise<Encoder[]> {
+  const { subject, versions } = await schemas.listVersions(name, {
+    includesDeleted: true,
+  });
+  const use = { topic, role: "key", isLookup: true } as const;
+  const encoders: Encoder[] = [];
+  for (const version of versions) {
+    const encoder = await schemas.findEncoder(
+      { subject, version, message },
+      use,
+    );
+    if (encoder !== undefined) encoders.push(encoder);
+  }
+  return encoders;
+}
+
+/** Reports whether a typed key fits the schema of an encoder. */
+export function fitsKey(encoder: Encoder, text: string): boolean {
+  try {
+    encodeKey(encoder, text);
+    return true;
+  } catch (error) {
+    if (isProglogError(error, "invalid_argument")) return false;
+    throw error;
+  }
 }

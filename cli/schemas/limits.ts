@@ -30,6 +30,10 @@ export const DECIMAL_DIGITS_MAX = 1_000;
 export const CACHED_SCHEMAS_MAX = 1_000;
 /** Maximum total size of the texts of the cached schemas. */
 export const CACHED_BYTES_MAX = 16 * 1024 * 1024;
+/** The number of times that a request is repeated after a transient failure. */
+export const RETRIES_MAX = 3;
+/** The longest delay before the first repetition. It doubles with each further one. */
+export const RETRY_DELAY_MS = 1_000;
 /** The time after which the use of a cached schema checks that its ID still names it. */
 export const RECHECK_INTERVAL_MS = 5_000;
 /** The time for which a record waits for that check. */

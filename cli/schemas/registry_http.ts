@@ -1,6 +1,7 @@
 /**
- * Sends GET requests to a schema registry. It follows no redirect, and its messages quote
- * neither the login nor a response, which might repeat the login.
+ * Sends GET requests to a schema registry, and repeats them after transient failures, as
+ * Confluent's clients do. It follows no redirect, and its messages quote neither the login
+ * nor a response, which might repeat the login.
  */
 import { Buffer } from "node:buffer";
 import * as http from "node:http";
@@ -11,20 +12,31 @@ import {
   isProglogError,
   ProglogError,
 } from "../../core/errors.ts";
+import { backoffMs } from "../../core/timing/backoff.ts";
 import { createScheduler } from "../../net/os/clock.ts";
 import { readText } from "../../net/os/files.ts";
 import { getEnv } from "../../net/os/process.ts";
+import { createRandom } from "../../net/os/random.ts";
 import { getSystemCode } from "../../net/os/system_error.ts";
 import { HttpsAgent } from "../../net/transport/https_agent.ts";
 import { parseProxy } from "../../net/transport/proxy.ts";
 import { explainServerFailure } from "../../net/transport/tls_errors.ts";
-import { RESPONSE_BYTES_MAX } from "./limits.ts";
+import { RESPONSE_BYTES_MAX, RETRIES_MAX, RETRY_DELAY_MS } from "./limits.ts";
 import type { RegistryOptions } from "./types.ts";
 
 /** Requests are rare, so each has its own connection, which cannot have gone stale. */
 const POOL_OPTIONS: http.AgentOptions = { keepAlive: false, maxSockets: 8 };
 const ACCEPTED_TYPES =
   "application/vnd.schemaregistry.v1+json, application/json";
+const TRANSIENT_STATUSES = [408, 429, 500, 502, 503, 504];
+/** The failures of a connection to a registry that is restarting. */
+const TRANSIENT_CODES = ["ECONNREFUSED", "ECONNRESET", "EPIPE"];
+
+/** The options of one request. */
+export interface RequestOptions {
+  /** Whether the request is a periodic check, which is not repeated if it fails. */
+  readonly isCheck?: boolean;
+}
 
 /** A response. It has no `text` if its body exceeds `RESPONSE_BYTES_MAX`. */
 export interface RegistryResponse {
@@ -41,6 +53,7 @@ export class RegistryHttp {
   readonly #agent: http.Agent;
   /** The functions that end the requests in flight. */
   readonly #aborts = new Set<(error: ProglogError) => void>();
+  readonly #random = createRandom();
   #isClosed = false;
 
   /** Throws `invalid_argument` for an invalid URL, login or CA file. */
@@ -60,8 +73,54 @@ export class RegistryHttp {
     return this.#authorization !== undefined;
   }
 
-  /** Returns the response for a path below the base URL, whatever its status. */
-  async get(path: string): Promise<RegistryResponse> {
+  /**
+   * Returns the last response for a path below the base URL, whatever its status. No
+   * repetition starts after the timeout.
+   */
+  async get(
+    path: string,
+    { isCheck = false }: RequestOptions = {},
+  ): Promise<RegistryResponse> {
+    const { timeoutMs, retryDelayMs = RETRY_DELAY_MS } = this.#options;
+    const deadlineMs = performance.now() + timeoutMs;
+    const backoff = {
+      initialMs: retryDelayMs,
+      maxMs: timeoutMs,
+      jitterFraction: 1,
+    };
+    for (let attempt = 0;; attempt++) {
+      const delayMs = backoffMs(attempt, this.#random, backoff);
+      const mayRetry = (): boolean =>
+        !isCheck && attempt < RETRIES_MAX &&
+        performance.now() + delayMs < deadlineMs;
+      try {
+        const response = await this.#sendWithLogin(path);
+        const isTransient = TRANSIENT_STATUSES.includes(response.status);
+        if (!isTransient || !mayRetry()) return response;
+      } catch (error) {
+        const isTransient = isProglogError(error) &&
+          TRANSIENT_CODES.includes(getSystemCode(error.cause));
+        if (!isTransient || !mayRetry()) throw error;
+      }
+      await this.#sleep(delayMs);
+    }
+  }
+
+  /** Resolves after a delay, or at once when the client is closed. */
+  async #sleep(delayMs: number): Promise<void> {
+    if (this.#isClosed) return;
+    const { promise, resolve } = Promise.withResolvers<unknown>();
+    const cancelTimer = createScheduler().after(
+      delayMs,
+      () => resolve(undefined),
+    );
+    this.#aborts.add(resolve);
+    await promise;
+    this.#aborts.delete(resolve);
+    cancelTimer();
+  }
+
+  async #sendWithLogin(path: string): Promise<RegistryResponse> {
     const authorization = this.#authorization;
     const response = await this.#send(path);
     if (response.status !== 401) return response;
@@ -91,7 +150,7 @@ export class RegistryHttp {
       RegistryResponse
     >();
     const onError = (error: Error): void =>
-      reject(this.error("unavailable", describeFailure(error, caFile)));
+      reject(this.error("unavailable", describeFailure(error, caFile), error));
     const request = http.get(this.#url, {
       path: this.#basePath + path,
       headers: {
@@ -116,12 +175,13 @@ export class RegistryHttp {
   }
 
   /** Returns an error that names the registry. */
-  error(code: ErrorCode, reason: string): ProglogError {
+  error(code: ErrorCode, reason: string, cause?: Error): ProglogError {
     const name = this.#url.origin + this.#basePath;
     const message = `Cannot read from the schema registry ${name}: ${reason}`;
     return new ProglogError(code, message, {
       details: { kind: "schema_registry" },
       outcome: "not_done",
+      cause,
     });
   }
 

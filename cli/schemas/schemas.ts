@@ -12,10 +12,12 @@ import {
   readFrame,
 } from "./framing.ts";
 import { Registry } from "./registry.ts";
+import { findRuleConflict } from "./rules.ts";
 import { type CachedSchema, type Lookup, SchemaCache } from "./schema_cache.ts";
 import type {
   DecodeResult,
   Encoder,
+  EncoderUse,
   RegistryOptions,
   SchemaIdentity,
   Schemas,
@@ -33,38 +35,57 @@ export function openSchemas(
 ): Schemas {
   const registry = new Registry(options);
   const cache = new SchemaCache(registry, clock);
-  const toEncoder = (
-    schema: CachedSchema,
-    identity: SchemaSelector & SchemaIdentity,
-  ) => ({
-    ...createEncoder(schema, identity),
-    confirm: createEncoderCheck(registry, clock, { ...schema, ...identity }),
-  });
+  const findSchema = async (selector: SchemaSelector, use: EncoderUse) => {
+    if ("id" in selector) {
+      const id = normalizeId(selector.id);
+      const schema = await cache.load(id, use);
+      return schema && { id, schema };
+    }
+    const includesDeleted = use.isLookup ?? false;
+    const found = await registry.findVersion({ ...selector, includesDeleted });
+    return found && { id: found.id, schema: await cache.loadVersion(found) };
+  };
   return {
     decode(field) {
       const frame = readFrame(field);
       if (frame.kind !== "framed") return frame;
-      const lookup = cache.lookUp(frame.id);
+      const lookup = cache.lookUp(frame.id, field);
       return lookup instanceof Promise
         ? lookup.then((found) => decodeFrame(frame, found))
         : decodeFrame(frame, lookup);
     },
-    async findEncoder(selector) {
-      const { message } = selector;
-      if ("id" in selector) {
-        const id = normalizeId(selector.id);
-        const schema = await cache.load(id);
-        return schema && toEncoder(schema, { id, message });
-      }
-      const found = await registry.findVersion(
-        selector.subject,
-        selector.version,
-      );
+    async findEncoder(selector, use) {
+      const selected = "id" in selector ? undefined : selector;
+      const found = await findSchema(selector, use);
       if (found === undefined) return undefined;
-      const schema = await cache.load(found.id, found);
-      return schema && toEncoder(schema, { ...selector, id: found.id });
+      const { id, schema } = found;
+      return {
+        ...createEncoder(schema, { id, message: selector.message }, use),
+        confirm: createEncoderCheck(registry, clock, {
+          ...schema,
+          id,
+          selected,
+        }),
+      };
     },
-    listVersions: (subject) => registry.listVersions(subject),
+    async findSubject(field) {
+      const subjects = await registry.findSubjects(field);
+      if (subjects.length === 1) return subjects[0];
+      throw new ProglogError(
+        "invalid_argument",
+        `Cannot choose the schema of the ${field.role}s of topic ${field.topic}: the registry associates it with the subjects ${
+          subjects.join(", ")
+        }. Select one with --${field.role}-schema`,
+        { details: { kind: "schema_refusal" } },
+      );
+    },
+    async listVersions(name, options) {
+      // Only the request for a version searches the other contexts.
+      const latest = await registry.findVersion({ subject: name });
+      const subject = latest?.subject ?? name;
+      const versions = await registry.listVersions({ subject, ...options });
+      return { subject, versions };
+    },
     close: () => registry.close(),
   };
 }
@@ -74,7 +95,11 @@ function decodeFrame(
   lookup: Lookup,
 ): DecodeResult {
   if (lookup.kind === "undecodable") return lookup;
-  const { format, compiled } = lookup;
+  const { format, compiled, readConflict } = lookup;
+  if (readConflict !== undefined) {
+    const reason = `schema ${id} cannot be used: ${readConflict}`;
+    return { kind: "undecodable", fault: "schema", reason };
+  }
   try {
     const { json, message } = compiled.decode(payload, indexes);
     const schema = identify(id, message);
@@ -84,6 +109,7 @@ function decodeFrame(
     const reason = `the data does not fit schema ${id}: ${error.message}`;
     return {
       kind: "undecodable",
+      fault: "data",
       reason,
       // The Protobuf message is unknown, and an encoder would select the first one.
       ...format !== "PROTOBUF" && { schema: { id } },
@@ -103,8 +129,9 @@ function normalizeId(id: number | string): number | string {
 }
 
 function createEncoder(
-  { format, compiled }: CachedSchema,
+  { format, compiled, rules }: CachedSchema,
   { id, message }: SchemaIdentity,
+  { isLookup }: EncoderUse,
 ): Omit<Encoder, "confirm"> {
   if (message !== undefined && format !== "PROTOBUF") {
     throw new ProglogError(
@@ -115,10 +142,18 @@ function createEncoder(
   const encoder = compiled.createEncoder(message);
   const schemaId = encodeSchemaId(id, encoder.indexes);
   const isInHeader = typeof id === "string";
+  const conflict = findRuleConflict(rules, isLookup ? "lookup" : "write");
+  const refusal = conflict === undefined ? undefined : new ProglogError(
+    "invalid_argument",
+    `Cannot encode with schema ${id}: ${conflict}. Use a serializer that executes the rule`,
+    { details: { kind: "schema_refusal" }, outcome: "not_done" },
+  );
   return {
     format,
     schema: identify(id, encoder.message),
+    refusal,
     encode(json) {
+      if (refusal !== undefined) throw refusal;
       const payload = encoder.encode(json);
       return isInHeader ? payload : concatBytes([schemaId, payload]);
     },

@@ -2,6 +2,7 @@
  * The interfaces between the commands, a schema registry with Confluent's API, and the
  * formats Avro, Protobuf and JSON Schema. Agents know nothing of schemas.
  */
+import type { ProglogError } from "../../core/errors.ts";
 import type { RecordHeader } from "../../core/log/record/record.ts";
 
 /** The address and credentials of a schema registry. */
@@ -15,13 +16,24 @@ export interface RegistryOptions {
   /** The PEM file of the CAs that verify the registry. Defaults to the runtime's. */
   readonly caFile?: string | undefined;
   readonly timeoutMs: number;
+  /** The longest delay before the first repetition of a request. Defaults to 1 s. */
+  readonly retryDelayMs?: number;
 }
 
 /** The part of a record that a schema describes. */
 export type FieldRole = "key" | "value";
 
+/** The keys or the values of a topic. They determine a subject, and so the context of an ID. */
+export interface TopicField {
+  readonly topic: string;
+  readonly role: FieldRole;
+}
+
+/** A key or value of a topic, which may be named by the log of one of its partitions. */
+export interface RecordField extends StoredField, TopicField {}
+
 /** A key or value, with the headers of its record, which may name its schema. */
-export interface RecordField {
+export interface StoredField {
   readonly role: FieldRole;
   readonly bytes: Uint8Array;
   readonly headers: readonly RecordHeader[];
@@ -49,30 +61,54 @@ export type DecodeResult =
     readonly format: SchemaFormat;
     readonly schema: SchemaIdentity;
   }
-  /** The field seems to name a schema, but the schema or the data is missing or invalid. */
-  | {
-    readonly kind: "undecodable";
-    readonly reason: string;
-    /** The schema, if only the data is invalid. */
-    readonly schema?: SchemaIdentity;
-    /** The text of data that should have fit a JSON Schema. */
-    readonly text?: string;
-  };
+  | Undecodable;
+
+/** The result for a field that seems to name a schema, but does not decode. */
+export interface Undecodable {
+  readonly kind: "undecodable";
+  /** "schema" if the schema is missing or unusable, and "data" if only this field is invalid. */
+  readonly fault: "schema" | "data";
+  readonly reason: string;
+  /** The schema, if only the data is invalid. */
+  readonly schema?: SchemaIdentity;
+  /** The text of data that should have fit a JSON Schema. */
+  readonly text?: string;
+}
+
+/** Selects a version of a subject. */
+export interface SubjectSelector {
+  readonly subject: string;
+  /** Defaults to the latest version. */
+  readonly version?: number | undefined;
+  readonly message?: string | undefined;
+}
 
 /** Selects a registered schema. `message` defaults to the first Protobuf message. */
-export type SchemaSelector =
-  | SchemaIdentity
-  | {
-    readonly subject: string;
-    /** Defaults to the latest version. */
-    readonly version?: number | undefined;
-    readonly message?: string | undefined;
-  };
+export type SchemaSelector = SchemaIdentity | SubjectSelector;
+
+/** The use of an encoder. */
+export interface EncoderUse extends TopicField {
+  /**
+   * Whether it only computes the bytes of existing keys. Then it may have a deleted version,
+   * and rules that only validate do not apply.
+   */
+  readonly isLookup?: boolean;
+}
+
+/** The versions of a subject. */
+export interface SubjectVersions {
+  /** The subject, with the prefix of the context in which the registry has found it. */
+  readonly subject: string;
+  /** The versions in ascending order, or none if the subject does not exist. */
+  readonly versions: readonly number[];
+}
 
 /** Encodes JSON with one schema. */
 export interface Encoder {
   readonly format: SchemaFormat;
   readonly schema: SchemaIdentity;
+  /** The error that `encode` throws for any text, if a rule of the schema forbids its use. */
+  readonly refusal: ProglogError | undefined;
   /**
    * Returns the bytes of a key or value, which start with the schema's numeric ID. If
    * `schema.id` is a GUID, they lack that prefix, and the record needs `createHeader`.
@@ -100,9 +136,20 @@ export interface Schemas {
    */
   decode(field: RecordField): DecodeResult | Promise<DecodeResult>;
   /** Returns an encoder, or undefined if the registry lacks the subject, version or ID. */
-  findEncoder(selector: SchemaSelector): Promise<Encoder | undefined>;
-  /** Returns the versions of a subject in ascending order, or none if it does not exist. */
-  listVersions(subject: string): Promise<number[]>;
+  findEncoder(
+    selector: SchemaSelector,
+    use: EncoderUse,
+  ): Promise<Encoder | undefined>;
+  /**
+   * Returns the subject of a topic's keys or values, which may not exist. Throws
+   * `invalid_argument` if the registry associates the topic with several.
+   */
+  findSubject(field: TopicField): Promise<string>;
+  /** Returns the versions of a subject, by default without the soft-deleted ones. */
+  listVersions(
+    subject: string,
+    options?: { readonly includesDeleted: boolean },
+  ): Promise<SubjectVersions>;
   /** Closes the connections to the registry. */
   close(): void;
 }

@@ -31,7 +31,7 @@ export interface DecodeResponse {
   readonly results: readonly DecodeResult[];
 }
 
-/** The request of /schemas/subject, which describes TOPIC-key or TOPIC-value. */
+/** The request of /schemas/subject, which describes the subject of a topic's keys or values. */
 export interface SubjectRequest {
   readonly topic: string;
   readonly role: FieldRole;
@@ -44,11 +44,15 @@ export interface SubjectResponse {
   readonly versions: readonly number[];
   /** The format of the latest version. */
   readonly format?: SchemaFormat | undefined;
+  /** Why plain text is no safe default, although the subject has no versions. */
+  readonly objection?: string | undefined;
 }
 
 /** The request of /schemas/encode. */
 export interface EncodeRequest extends SubjectRequest {
   readonly json: string;
+  /** Whether a key is that of a tombstone, which needs `otherKeys`. */
+  readonly isTombstone?: boolean;
   /** The schema of an existing record, or a version of the topic's subject. */
   readonly schema: SchemaIdentity | {
     readonly version: number;
@@ -60,6 +64,8 @@ export interface EncodeRequest extends SubjectRequest {
 export interface EncodeResponse {
   /** The encoded key or value in base64. */
   readonly bytes: string;
+  /** The key of a tombstone as each other version of its subject encodes it. */
+  readonly otherKeys: readonly string[];
 }
 
 /**

@@ -272,6 +272,9 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   join_route: "Check the names in --join and the network, or set --bind-addr",
   kafka_source: "",
   "kafka_source unavailable": "Check the brokers, and their address in --from",
+  schema_refusal: "",
+  schema_undecodable:
+    "Check the registry's URL and data. `proglog consume --json` without a cursor shows the record, and with --schema-registry none, a command uses the stored bytes",
   "schema_registry conflict":
     "Restore the registry with its former IDs, which the stored records need, and run the command again",
   "schema_registry not_found":

@@ -2,6 +2,7 @@
 import { equalBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { NewRecord } from "../../../core/log/record/record.ts";
+import { DEFAULT_LOG } from "../../../core/names.ts";
 import type { JobInfo, ProglogClient } from "../../../net/client/mod.ts";
 import type { RegistryCommand } from "../../options/registry_options.ts";
 import { HEADER_NAMES } from "../../schemas/framing.ts";
@@ -23,14 +24,19 @@ const LISTED_BYTES_MAX = 64 * 1024;
 /** The queue from which a listing has only the start of each record. */
 interface ListedQueue {
   readonly client: ProglogClient;
-  readonly log: string;
   readonly queue: string;
 }
 
-/** A function that prepares jobs for printing. Without `listed`, their records must be whole. */
+/** The origin of jobs. Without `listed`, their records must be whole. */
+interface JobSource {
+  readonly log: string;
+  readonly listed?: ListedQueue;
+}
+
+/** A function that prepares jobs for printing. */
 export type JobDecoder = (
   jobs: readonly JobInfo[],
-  listed?: ListedQueue,
+  source: JobSource,
 ) => Promise<DecodedJob[]>;
 
 /** A job whose record has its key and value as JSON text, if they decode. */
@@ -43,36 +49,36 @@ export function withJobDecoder(
   use: (decode: JobDecoder) => Promise<void>,
 ): Promise<void> {
   return withSchemas(command, (schemas) => {
-    const decoder = schemas && new RecordDecoder(schemas);
+    const decoder = schemas && new RecordDecoder(schemas, DEFAULT_LOG);
     const hint = new RegistryHint(command);
     const decodeJob = async (
       job: JobInfo,
-      listed?: ListedQueue,
+      { log, listed }: JobSource,
     ): Promise<DecodedJob> => {
       const { record, offset } = job;
       if (record !== undefined) hint.check(record);
       if (record === undefined || decoder === undefined) return job;
       const decoded = listed === undefined
-        ? await decoder.decode(record)
-        : await decoder.decodePreview(record);
+        ? await decoder.decode(record, log)
+        : await decoder.decodePreview(record, log);
       if (listed !== undefined && Object.values(decoded).includes(TRUNCATED)) {
-        const whole = await fetchWholeJob(listed, job);
-        if (whole?.record) return await decodeJob(whole);
+        const whole = await fetchWholeJob({ ...listed, log }, job);
+        if (whole?.record) return await decodeJob(whole, { log });
       }
       if (!json) decoder.reportFailures(decoded, { offset });
       const key = toDisplayBytes(record.key, decoded.decodedKey);
       const value = toDisplayBytes(record.value, decoded.decodedValue);
       return { ...job, ...decoded, record: { ...record, key, value } };
     };
-    return use((jobs, listed) =>
-      Array.fromAsync(jobs, (job) => decodeJob(job, listed))
+    return use((jobs, source) =>
+      Array.fromAsync(jobs, (job) => decodeJob(job, source))
     );
   });
 }
 
 /** Returns a listed job with its whole record, unless that is large or no longer exists. */
 async function fetchWholeJob(
-  { client, log, queue }: ListedQueue,
+  { client, log, queue }: ListedQueue & JobSource,
   job: JobInfo,
 ): Promise<JobInfo | undefined> {
   if (job.valueBytes > LISTED_BYTES_MAX) return undefined;
@@ -110,27 +116,26 @@ export async function encodeCorrection(
     },
   );
   const { decodedValue } = record
-    ? await new RecordDecoder(schemas).decode(record)
+    ? await new RecordDecoder(schemas, log).decode(record)
     : {};
   // Data that breaks its schema is a common reason for a correction.
   const ownSchema = decodedValue?.kind === "plain"
     ? undefined
     : decodedValue?.schema;
   const topic = await findTopicOfLog(client, log);
+  const encoder = await RecordEncoder.open(client, topic, {
+    schemas,
+    keySchema: "none",
+    valueSchema: valueSchema ?? ownSchema,
+  });
   const isSchemaLost = decodedValue?.kind === "undecodable" &&
-    (valueSchema ?? ownSchema) === undefined &&
-    (await schemas.listVersions(`${topic}-value`)).length === 0;
+    valueSchema === undefined && !encoder.encodesValues;
   if (isSchemaLost) {
     throw new ProglogError(
       "invalid_argument",
       `Cannot tell the schema of the job: ${decodedValue.reason}. Select one with --value-schema, or pass --value-schema none to store the value as it is`,
     );
   }
-  const encoder = await RecordEncoder.open(topic, {
-    schemas,
-    keySchema: "none",
-    valueSchema: valueSchema ?? ownSchema,
-  });
   const plain = {
     value: new TextEncoder().encode(value),
     headers: record?.headers ?? [],

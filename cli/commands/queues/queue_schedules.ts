@@ -5,6 +5,7 @@ import { escapeInvisible } from "../../../core/names.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { isRetriable } from "../../../core/outcomes.ts";
 import type {
+  ProglogClient,
   Queues,
   ScheduleChange,
   ScheduleInfo,
@@ -119,7 +120,7 @@ export function scheduleCommand(): AnyCommand {
             cmd,
             async (schemas) =>
               printSchedules(
-                await decodeSchedules(schedules, schemas),
+                await decodeSchedules(schedules, { schemas, topic }),
                 options,
               ),
           );
@@ -147,7 +148,7 @@ export function scheduleCommand(): AnyCommand {
           ? { changed: await queues.deleteSchedule(topic, id) }
           : await queues.putSchedule(topic, id, {
             ...schedule,
-            ...await encodeJob(cmd, topic, { key, value: value ?? "" }),
+            ...await encodeJob(cmd, client, { topic, key, value: value ?? "" }),
           });
         if (dropped.length > 0) {
           printNotice(
@@ -174,12 +175,16 @@ type DecodedSchedule = ScheduleInfo & DecodedFields;
 /** Returns the key and the value of a schedule's jobs, encoded if the topic has schemas. */
 function encodeJob(
   command: CommandWith<RegistryValues & SchemaValues & ClientValues>,
-  topic: string,
-  { key, value }: { readonly key: string | undefined; readonly value: string },
+  client: ProglogClient,
+  { topic, key, value }: {
+    readonly topic: string;
+    readonly key: string | undefined;
+    readonly value: string;
+  },
 ): Promise<NewRecord> {
   return withSchemas(command, async (schemas) => {
     checkSchemaOptions(command, schemas);
-    const encoder = await RecordEncoder.open(topic, {
+    const encoder = await RecordEncoder.open(client, topic, {
       ...command.opts(),
       schemas,
     });
@@ -194,10 +199,13 @@ function encodeJob(
 
 async function decodeSchedules(
   schedules: readonly ScheduleInfo[],
-  schemas: Schemas | undefined,
+  { schemas, topic }: {
+    readonly schemas: Schemas | undefined;
+    readonly topic: string;
+  },
 ): Promise<readonly DecodedSchedule[]> {
   if (schemas === undefined) return schedules;
-  const decoder = new RecordDecoder(schemas);
+  const decoder = new RecordDecoder(schemas, topic);
   return await Array.fromAsync(schedules, async (schedule) => {
     const { key = EMPTY_BYTES, value = EMPTY_BYTES, headers = [] } = schedule;
     return {

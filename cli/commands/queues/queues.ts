@@ -243,7 +243,7 @@ function showCommand(): AnyCommand {
             waitMs: wait ?? 0,
             timeoutMs: options.timeoutMs,
           });
-        const job = (await decode([stored]))[0]!;
+        const job = (await decode([stored], { log: first.log }))[0]!;
         const info = queues.find(({ log }) => log === job.log) ?? first;
         if (["ready", "blocked", "retrying"].includes(job.state)) {
           warnOfAbsentWorkers([info]);
@@ -410,7 +410,10 @@ async function showJobs(
         : query.emptyMessage;
       const stored = await listJobs(client, info, query);
       const { log, queue } = info;
-      const jobs = await decode(stored.jobs, { client, log, queue });
+      const jobs = await decode(stored.jobs, {
+        log,
+        listed: { client, queue },
+      });
       const listing = { ...stored, jobs };
       const isTable = !options.json && listing.jobs.length > 0;
       const logs = isTable

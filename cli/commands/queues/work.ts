@@ -229,7 +229,10 @@ async function work(
       for (const topic of fallbackTopics) {
         await findOutputTarget(client, to, { topic });
       }
-      return await findOutputTarget(client, to, { [source.kind]: source.name });
+      const found = await findOutputTarget(client, to, {
+        [source.kind]: source.name,
+      });
+      return await withEncoder(client, found, { ...options, schemas });
     });
   // This fails on an older agent, which would drop the results.
   if (storesResults) {
@@ -245,8 +248,8 @@ async function work(
     command: exec,
     timeoutMs: options.jobTimeout,
     shutdown,
-    target: target && await withEncoder(target, { ...options, schemas }),
-    decoder: schemas && new RecordDecoder(schemas),
+    target,
+    decoder: schemas && new RecordDecoder(schemas, source.name),
     storesResults,
     postponeMs: options.postpone,
   });

@@ -266,13 +266,16 @@ function createPrinter(
   limit: TimeLimit = NO_TIME_LIMIT,
 ): Printer {
   const { count, key, header, to, topic, log, exec } = command.opts();
+  const { json, cursor, group } = command.opts();
   return new Printer({
     format: selectFormat(command.opts()),
     // A transform counts its commits, because it may render a record twice.
     countMax: to === undefined ? count ?? Infinity : Infinity,
     key: key === undefined ? undefined : new KeyFilter(key, schemas),
     topic: topic ?? log,
-    decoder: schemas && new RecordDecoder(schemas),
+    decoder: schemas && new RecordDecoder(schemas, topic ?? log),
+    // JSON marks such a record, but a cursor would move past it.
+    showsMissingSchemas: json && (cursor ?? group) === undefined,
     hint: exec === undefined ? new RegistryHint(command) : undefined,
     headers: header,
     ...limit,

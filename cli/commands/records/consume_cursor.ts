@@ -182,7 +182,7 @@ async function runTask(
     { signal: stop, onWait, reconnectTimeoutMs },
   );
   if (found === undefined) return;
-  const target = await withEncoder(found, task.options.encoding);
+  const target = await withEncoder(client, found, task.options.encoding);
   try {
     await transformUntilStopped(
       (limits, handler) => source.transform({ ...options, ...limits }, handler),

@@ -5,6 +5,7 @@
 import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { ATOMIC_WRITE_BYTES_MAX } from "../../../core/limits.ts";
+import { DEFAULT_LOG } from "../../../core/names.ts";
 import { formatMiB } from "../../../core/text/units.ts";
 import type {
   ProglogClient,
@@ -29,6 +30,8 @@ import { detectLayout } from "./text_input.ts";
 export interface OutputTarget extends OutputSource {
   /** The topic whose subjects apply, if the target is one of its partitions. */
   readonly owner?: string;
+  /** The topic or the log of the input, for records that do not name their topic. */
+  readonly sourceName: string;
   /** The encoder of the output, if there is a schema registry. */
   readonly encoder?: RecordEncoder | undefined;
 }
@@ -69,24 +72,33 @@ export async function findOutputTarget(
       `--to ${name} appends to the input of this command, so its output is processed again, possibly without end`,
     );
   }
+  const sourceName = source.topic ?? source.log ?? DEFAULT_LOG;
   try {
     await client.topics.describe(name);
-    return { topic: name };
+    return { topic: name, sourceName };
   } catch (error) {
     // A log that is not a topic is a partition of one.
-    if (isProglogError(error, "not_found")) return { log: name, owner: topic };
+    if (isProglogError(error, "not_found")) {
+      return { log: name, owner: topic, sourceName };
+    }
     throw error;
   }
 }
 
-/** Adds the encoder of its topic to a target, if there is a registry. */
+/**
+ * Adds the encoder of its topic to a target, if there is a registry. Throws if no value may
+ * be written, so that no command runs in vain.
+ */
 export async function withEncoder(
+  client: ProglogClient,
   target: OutputTarget,
   options: EncodingOptions,
 ): Promise<OutputTarget> {
   if (options.schemas === undefined) return target;
   const topic = target.topic ?? target.owner!;
-  return { ...target, encoder: await RecordEncoder.open(topic, options) };
+  const encoder = await RecordEncoder.open(client, topic, options);
+  encoder.throwIfValuesAreRefused();
+  return { ...target, encoder };
 }
 
 /** Exits with a usage error if a command selects a schema for output that it lacks. */
@@ -116,7 +128,8 @@ export class CommandOutput {
   /** The appends that store the output in the target. */
   get appends(): TransactionAppend[] {
     const records = this.#records;
-    const { owner: _owner, encoder: _encoder, ...target } = this.#target;
+    const { owner: _owner, encoder: _encoder, sourceName: _source, ...target } =
+      this.#target;
     return records.length === 0 ? [] : [{ ...target, records }];
   }
 
@@ -127,11 +140,12 @@ export class CommandOutput {
    */
   async add(
     { output = EMPTY_BYTES }: ShellResult,
-    source?: StoredRecord,
+    source?: StoredRecord & { readonly topic?: string },
   ): Promise<void> {
     if (output === "too_large") throw outputTooLargeError();
-    const { encoder } = this.#target;
-    const keyed = source && await encoder?.inheritKey(source) ||
+    const { encoder, sourceName } = this.#target;
+    const keyed =
+      source && await encoder?.inheritKey(source, source.topic ?? sourceName) ||
       { key: source?.key ?? EMPTY_BYTES };
     let number = 0;
     for (const { bytes, start, end } of splitLines(output)) {

@@ -112,7 +112,7 @@ async function get(
   );
   if (raw && !json) return writeOut(record.value);
   new RegistryHint(command).check(record);
-  const decoder = schemas && new RecordDecoder(schemas);
+  const decoder = schemas && new RecordDecoder(schemas, topic ?? log);
   if (json) {
     const decoded = await decoder?.decode(record);
     return writeJsonLines(`${recordToJson({ ...record, ...decoded })}\n`);

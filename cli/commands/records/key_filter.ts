@@ -22,8 +22,10 @@ export class KeyFilter {
   readonly #quoted: string;
   /** The canonical form of the text, if it is JSON. */
   readonly #canonical: string | undefined;
-  /** The canonical form of the key in each schema, or undefined if it does not fit. */
+  /** The canonical form of the key in each schema of each topic, or undefined if it does not fit. */
   readonly #forms = new Map<string, string | undefined>();
+  /** The topic of the key that was last prepared. */
+  #topic = "";
   #hasReportedMismatch = false;
 
   constructor(text: string, schemas?: Schemas) {
@@ -38,12 +40,19 @@ export class KeyFilter {
    * Learns how the schema of a decoded key represents the text, with its defaults and
    * notations. It returns a promise if `matches` must wait for that.
    */
-  prepare(decoded: DecodeResult | undefined): Promise<void> | undefined {
+  prepare(
+    decoded: DecodeResult | undefined,
+    topic: string,
+  ): Promise<void> | undefined {
     if (decoded?.kind !== "decoded" || this.#schemas === undefined) return;
-    const name = toName(decoded.schema);
+    this.#topic = topic;
+    const name = toName(decoded.schema, topic);
     if (this.#forms.has(name)) return;
     if (this.#forms.size >= FORMS_MAX) this.#forms.clear();
-    return normalize(this.#text, this.#schemas, decoded.schema)
+    return normalize(this.#text, this.#schemas, {
+      schema: decoded.schema,
+      topic,
+    })
       .catch((error) => this.#reportMismatch(decoded.schema, error))
       .then((form) => void this.#forms.set(name, form));
   }
@@ -63,7 +72,8 @@ export class KeyFilter {
   matches(stored: Uint8Array, decoded?: DecodeResult): boolean {
     if (decoded?.kind !== "decoded") return equalBytes(stored, this.#bytes);
     const { json, schema } = decoded;
-    const form = this.#forms.get(toName(schema)) ?? this.#canonical;
+    const form = this.#forms.get(toName(schema, this.#topic)) ??
+      this.#canonical;
     if (json === this.#quoted || json === form) return true;
     // A text that is shorter than the canonical form is a different value.
     return form !== undefined && json.length >= form.length &&
@@ -71,20 +81,28 @@ export class KeyFilter {
   }
 }
 
-function toName({ id, message = "" }: SchemaIdentity): string {
-  return `${id} ${message}`;
+function toName({ id, message = "" }: SchemaIdentity, topic: string): string {
+  return `${id} ${message} ${topic}`;
 }
 
 /** Returns a key as it reads after `produce` has stored it. Throws if it does not fit. */
 async function normalize(
   text: string,
   schemas: Schemas,
-  schema: SchemaIdentity,
+  { schema, topic }: {
+    readonly schema: SchemaIdentity;
+    readonly topic: string;
+  },
 ): Promise<string | undefined> {
-  const encoder = await schemas.findEncoder(schema);
+  const encoder = await schemas.findEncoder(schema, {
+    topic,
+    role: "key",
+    isLookup: true,
+  });
   if (encoder === undefined) return undefined;
   const header = encoder.createHeader("key");
   const result = await schemas.decode({
+    topic,
     role: "key",
     bytes: encodeKey(encoder, text),
     headers: header === undefined ? [] : [header],

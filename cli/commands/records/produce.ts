@@ -258,11 +258,10 @@ async function openEncoder(
   const options = command.opts();
   const { topic, log, keySchema, valueSchema } = options;
   if (!schemas && !keySchema && !valueSchema) return undefined;
-  const name = topic ?? await withClient(
-    readClientOptions(command),
-    (client) => findTopicOfLog(client, log),
-  );
-  return await RecordEncoder.open(name, { ...options, schemas });
+  return await withClient(readClientOptions(command), async (client) => {
+    const name = topic ?? await findTopicOfLog(client, log);
+    return await RecordEncoder.open(client, name, { ...options, schemas });
+  });
 }
 
 /** Appends the arguments and files, or else the lines of stdin. */
@@ -351,10 +350,13 @@ async function produceTombstone(
       value: EMPTY_BYTES,
       flags: TOMBSTONE_FLAG,
     };
-    const record = await encoder?.encode(tombstone, "the tombstone") ??
-      tombstone;
-    await encoder?.warnIfKeyHasVersions();
-    selectReporter(options)(await producer.send(record));
+    const records = await encoder?.encodeForEachKeyVersion(
+      tombstone,
+      "the tombstone",
+    );
+    for (const record of records ?? [tombstone]) {
+      selectReporter(options)(await producer.send(record));
+    }
     await producer.close();
   });
 }

@@ -1,14 +1,22 @@
-/** Decodes the keys and values of records with a schema registry, for printing and commands. */
+/**
+ * Decodes the keys and values of records with a schema registry, for printing and commands.
+ * It also decides which failures stop a reader: bytes that a program would take for the
+ * decoded record are never passed on.
+ */
+import { ProglogError } from "../../../core/errors.ts";
 import { JOB_PREVIEW_BYTES } from "../../../core/limits.ts";
 import {
   EMPTY_KEY_FLAG,
   type RecordHeader,
 } from "../../../core/log/record/record.ts";
 import type { LogRecord } from "../../../net/client/mod.ts";
+import { toSourceTopic } from "../../schemas/topic_names.ts";
 import type {
   DecodeResult,
-  RecordField,
+  FieldRole,
   Schemas,
+  StoredField,
+  Undecodable,
 } from "../../schemas/types.ts";
 import { printNotice } from "../../terminal/output.ts";
 
@@ -19,6 +27,7 @@ const utf8 = new TextEncoder();
 /** The result for a key or value that names a schema, but may be incomplete. */
 export const TRUNCATED: DecodeResult = {
   kind: "undecodable",
+  fault: "data",
   reason: `the listing has only its first ${JOB_PREVIEW_BYTES} bytes`,
 };
 
@@ -41,37 +50,48 @@ export interface StoredRecord
   readonly headers: readonly RecordHeader[];
 }
 
-/** The key and the value of a record as a command receives them. */
-interface RecordText extends Pick<StoredRecord, "key" | "value"> {
-  /** Why the value has its stored bytes, although it names a schema. */
-  readonly valueFailure: string | undefined;
-}
+/** The faults that stop a reader: only a missing schema, or also invalid data. */
+export type Strictness = "schema" | "any";
 
-/** A decoder that reports the first records that do not decode. */
+/** A decoder of the records of one topic, or of records that name their topics. */
 export class RecordDecoder {
   readonly #schemas: Schemas;
+  readonly #topic: string;
+  /** The topics whose keys have been shown to have no schema. */
+  readonly #binaryKeyTopics = new Set<string>();
   #failureCount = 0;
 
-  constructor(schemas: Schemas) {
+  /** `topic` may be the log of a partition. */
+  constructor(schemas: Schemas, topic: string) {
     this.#schemas = schemas;
+    this.#topic = topic;
   }
 
   /** Decodes a key or value. It returns a promise only if it must ask the registry. */
-  decodeField(field: RecordField): DecodeResult | Promise<DecodeResult> {
-    return this.#schemas.decode(field);
+  decodeField(
+    { role, bytes, headers }: StoredField,
+    topic = this.#topic,
+  ): DecodeResult | Promise<DecodeResult> {
+    return this.#schemas.decode({ topic, role, bytes, headers });
   }
 
   /** Decodes the key and the value of a record. Rejects if the registry fails. */
-  async decode(record: StoredRecord): Promise<DecodedFields> {
+  async decode(
+    record: StoredRecord,
+    topic = this.#topic,
+  ): Promise<DecodedFields> {
     const { key, value, headers, flags = 0, tombstone } = record;
     const hasKey = key.length > 0 || (flags & EMPTY_KEY_FLAG) !== 0;
     const hasValue = value.length > 0 || !tombstone;
     return {
       decodedKey: hasKey
-        ? await this.decodeField({ role: "key", bytes: key, headers })
+        ? await this.decodeField({ role: "key", bytes: key, headers }, topic)
         : undefined,
       decodedValue: hasValue
-        ? await this.decodeField({ role: "value", bytes: value, headers })
+        ? await this.decodeField(
+          { role: "value", bytes: value, headers },
+          topic,
+        )
         : undefined,
     };
   }
@@ -80,8 +100,11 @@ export class RecordDecoder {
    * Decodes the record of a listed job or schedule. A field that may be truncated has the
    * result `TRUNCATED`, since a prefix of a Protobuf message can be valid, with other values.
    */
-  async decodePreview(record: StoredRecord): Promise<DecodedFields> {
-    const { decodedKey, decodedValue } = await this.decode(record);
+  async decodePreview(
+    record: StoredRecord,
+    topic = this.#topic,
+  ): Promise<DecodedFields> {
+    const { decodedKey, decodedValue } = await this.decode(record, topic);
     const qualify = (bytes: Uint8Array, result: DecodeResult | undefined) =>
       bytes.length >= JOB_PREVIEW_BYTES && result?.kind !== "plain"
         ? TRUNCATED
@@ -92,21 +115,70 @@ export class RecordDecoder {
     };
   }
 
-  /** Returns the key and the value as JSON text, or as stored if they do not decode. */
+  /** Returns the key and the value as JSON text, or as stored if they are plain. Rejects like `check`. */
   async toText(
     record: StoredRecord,
     place: RecordPlace,
-  ): Promise<RecordText> {
-    const decoded = await this.decode(record);
+  ): Promise<Pick<StoredRecord, "key" | "value">> {
+    const decoded = await this.decode(record, place.topic);
+    await this.check(decoded, { record, place, strictness: "any" });
     this.reportFailures(decoded, place);
-    const { decodedValue } = decoded;
     return {
       key: toDisplayBytes(record.key, decoded.decodedKey),
-      value: toDisplayBytes(record.value, decodedValue),
-      valueFailure: decodedValue?.kind === "undecodable"
-        ? decodedValue.reason
-        : undefined,
+      value: toDisplayBytes(record.value, decoded.decodedValue),
     };
+  }
+
+  /**
+   * Rejects if a field did not decode: with `unavailable` if its schema is missing, and with
+   * `invalid_argument` if its data is invalid and `strictness` is "any".
+   */
+  async check(
+    { decodedKey, decodedValue }: DecodedFields,
+    { record, place, strictness }: {
+      readonly record: StoredRecord;
+      readonly place: RecordPlace;
+      readonly strictness: Strictness;
+    },
+  ): Promise<void> {
+    const stops = (result: DecodeResult | undefined): result is Undecodable =>
+      result?.kind === "undecodable" &&
+      (strictness === "any" || result.fault === "schema");
+    if (stops(decodedValue)) throw decodingError("value", decodedValue, place);
+    if (stops(decodedKey) && !await this.#hasBinaryKeys(record, place.topic)) {
+      throw decodingError("key", decodedKey, place);
+    }
+  }
+
+  /**
+   * Reports whether the keys of a topic only resemble encoded ones, as large 64-bit integers
+   * do. That is so if the registry knows the topic's values, but has no subject for its keys.
+   */
+  async #hasBinaryKeys(
+    { value, headers }: StoredRecord,
+    topic = this.#topic,
+  ): Promise<boolean> {
+    if (this.#binaryKeyTopics.has(topic)) return true;
+    const hasSubject = async (role: FieldRole): Promise<boolean> => {
+      const schemas = this.#schemas;
+      const subject = await schemas.findSubject({
+        topic: toSourceTopic(topic),
+        role,
+      });
+      const { versions } = await schemas.listVersions(subject, {
+        includesDeleted: true,
+      });
+      return versions.length > 0;
+    };
+    if (await hasSubject("key")) return false;
+    const result = await this.decodeField({
+      role: "value",
+      bytes: value,
+      headers,
+    }, topic);
+    if (result.kind !== "decoded" && !await hasSubject("value")) return false;
+    this.#binaryKeyTopics.add(topic);
+    return true;
   }
 
   /** Prints why a key or value did not decode, unless many such notices were printed. */
@@ -117,9 +189,9 @@ export class RecordDecoder {
   }
 
   #report(
-    role: RecordField["role"],
+    role: FieldRole,
     { reason }: { readonly reason: string },
-    { topic, partition, offset }: RecordPlace,
+    place: RecordPlace,
   ): void {
     this.#failureCount += 1;
     if (this.#failureCount === NOTICES_MAX + 1) {
@@ -128,11 +200,33 @@ export class RecordDecoder {
       );
     }
     if (this.#failureCount > NOTICES_MAX) return;
-    const place = `offset ${offset}` +
-      (partition === undefined ? "" : ` of partition ${partition}`) +
-      (topic === undefined ? "" : ` of topic ${topic}`);
-    printNotice(`the ${role} at ${place} is not decoded: ${reason}`);
+    printNotice(
+      `the ${role} at ${describePlace(place)} is not decoded: ${reason}`,
+    );
   }
+}
+
+/** Reports whether an error means that the data of one record does not fit its schema. */
+export function isInvalidRecordError({ code, details }: ProglogError): boolean {
+  return code === "invalid_argument" && details.kind === "schema_undecodable";
+}
+
+function decodingError(
+  role: FieldRole,
+  { fault, reason }: Undecodable,
+  place: RecordPlace,
+): ProglogError {
+  return new ProglogError(
+    fault === "schema" ? "unavailable" : "invalid_argument",
+    `Cannot decode the ${role} at ${describePlace(place)}: ${reason}`,
+    { details: { kind: "schema_undecodable" }, outcome: "not_done" },
+  );
+}
+
+function describePlace({ topic, partition, offset }: RecordPlace): string {
+  return `offset ${offset}` +
+    (partition === undefined ? "" : ` of partition ${partition}`) +
+    (topic === undefined ? "" : ` of topic ${topic}`);
 }
 
 /** Returns the JSON text of a decoded key or value, and otherwise its stored bytes. */

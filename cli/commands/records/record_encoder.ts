@@ -1,6 +1,7 @@
 /**
  * Encodes the JSON keys and values of new records with registered schemas. The schema of
  * a field is the first of: the option, the ID that the record names, the topic's subject.
+ * Without any, a field is stored as it is, unless the topic seems to have lost its subject.
  */
 import { equalBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -11,21 +12,24 @@ import {
   TOMBSTONE_FLAG,
 } from "../../../core/log/record/record.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
-import { HEADER_NAMES } from "../../schemas/framing.ts";
-import { encodeKey } from "../../schemas/keys.ts";
+import { HEADER_NAMES, ID_BYTES, looksEncoded } from "../../schemas/framing.ts";
+import { encodeKey, fitsKey, listKeyEncoders } from "../../schemas/keys.ts";
+import { PlainWriteCheck } from "../../schemas/plain_writes.ts";
 import type {
   Encoder,
+  EncoderUse,
   FieldRole,
   SchemaIdentity,
   Schemas,
   SchemaSelector,
+  SubjectSelector,
+  TopicField,
 } from "../../schemas/types.ts";
 import { lookUpPartitions } from "../../shared/partitions.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { type InputRecord, missingRegistryError } from "./input_schemas.ts";
 import type { StoredRecord } from "./record_decoder.ts";
 import { toReason } from "./record_json.ts";
-import { looksEncoded, PREFIX_BYTES } from "./registry.ts";
 import type { SchemaChoice, SchemaValues } from "./schema_options.ts";
 
 /** The registry of a command, and the schemas that its options select. */
@@ -36,6 +40,13 @@ export interface EncodingOptions extends SchemaValues {
 /** Names an input in errors: the number of its line, or a phrase such as "record 2". */
 export type InputSubject = number | string;
 
+/** Names a field and its schema in errors. */
+interface FieldPlace {
+  readonly role: FieldRole;
+  readonly subject: InputSubject;
+  readonly label: string;
+}
+
 /** How the keys or the values of a topic are encoded. */
 interface FieldPlan {
   /** The encoder, or undefined to store them as they are. */
@@ -44,12 +55,22 @@ interface FieldPlan {
   readonly isChosen: boolean;
   /** The name of the schema in messages. */
   readonly label: string;
+  /** The error for every field with this plan, if none may be written. */
+  readonly refusal?: ProglogError | undefined;
+  /** The topic's subject, if `encoder` has its latest version by default. */
+  readonly subject?: SubjectSelector;
 }
 
 const ROLES = ["key", "value"] as const;
+const KEEP_BYTES: FieldPlan = {
+  encoder: undefined,
+  isChosen: false,
+  label: "no schema",
+};
 const FORMAT_NAMES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON" };
 /** Maximum number of cached encoders for the schemas that records name. */
 const NAMED_ENCODERS_MAX = 64;
+const lenientUtf8 = new TextDecoder();
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /** The encoder of the records of one topic. */
@@ -58,7 +79,8 @@ export class RecordEncoder {
   readonly #schemas: Schemas | undefined;
   readonly #plans: Readonly<Record<FieldRole, FieldPlan>>;
   readonly #namedEncoders = new Map<string, Encoder>();
-  readonly #warnedRoles = new Set<FieldRole>();
+  /** The encoders of the older versions of the key's subject, once they are needed. */
+  #olderKeyEncoders: readonly Encoder[] | undefined;
 
   private constructor(
     topic: string,
@@ -75,24 +97,36 @@ export class RecordEncoder {
    * Throws `not_found` if the registry lacks a schema that an option selects.
    */
   static async open(
+    client: ProglogClient,
     topic: string,
     { schemas, keySchema, valueSchema }: EncodingOptions,
   ): Promise<RecordEncoder> {
+    if (schemas === undefined) {
+      const key = { ...KEEP_BYTES, isChosen: keySchema !== undefined };
+      const value = { ...KEEP_BYTES, isChosen: valueSchema !== undefined };
+      return new RecordEncoder(topic, schemas, { key, value });
+    }
+    const check = new PlainWriteCheck(client, schemas, topic);
     const plans = {
-      key: await findPlan(schemas, `${topic}-key`, keySchema),
-      value: await findPlan(schemas, `${topic}-value`, valueSchema),
+      key: await findPlan(keySchema, { schemas, check, topic, role: "key" }),
+      value: await findPlan(valueSchema, {
+        schemas,
+        check,
+        topic,
+        role: "value",
+      }),
     };
     const defaults = ROLES.flatMap((role) => {
-      const { encoder, isChosen, label } = plans[role];
-      if (encoder === undefined || isChosen) return [];
+      const { encoder, isChosen, label, refusal } = plans[role];
+      if (encoder === undefined || isChosen || refusal) return [];
       const { format, schema } = encoder;
       return `${role}s with ${label} (${FORMAT_NAMES[format]} ${
         describeSelector(schema)
       })`;
     });
     if (defaults.length > 0) printNotice(`encoding ${defaults.join(" and ")}`);
-    const { encoder, isChosen, label } = plans.value;
-    if (schemas !== undefined && encoder === undefined && !isChosen) {
+    const { encoder, isChosen, label, refusal } = plans.value;
+    if (encoder === undefined && !isChosen && refusal === undefined) {
       printNotice(
         `the registry has no ${label}, so values that name no schema are stored as they are`,
       );
@@ -105,17 +139,10 @@ export class RecordEncoder {
     return this.#plans.value.encoder !== undefined;
   }
 
-  /** Warns that a tombstone misses older versions of its key, unless an option chose one. */
-  async warnIfKeyHasVersions(): Promise<void> {
-    const { encoder, isChosen } = this.#plans.key;
-    if (encoder === undefined || isChosen) return;
-    const subject = `${this.#topic}-key`;
-    const versions = await this.#schemas?.listVersions(subject) ?? [];
-    const [previous, latest] = versions.slice(-2);
-    if (latest === undefined) return;
-    printNotice(
-      `warning: the tombstone deletes only a key that was written with version ${latest} of its schema; repeat it for each older version, as with --key-schema ${subject}:${previous}`,
-    );
+  /** Throws if values that name no schema may not be written. */
+  throwIfValuesAreRefused(): void {
+    const { refusal } = this.#plans.value;
+    if (refusal !== undefined) throw refusal;
   }
 
   /** Rejects if the registry has lost a schema in use, or has reused its ID. */
@@ -131,6 +158,33 @@ export class RecordEncoder {
   }
 
   /**
+   * Encodes a record once for each version of the key's subject that its key fits, the
+   * oldest first. A schema's ID is part of a key, so only these records together delete it.
+   */
+  async encodeForEachKeyVersion(
+    input: InputRecord,
+    subject: InputSubject,
+  ): Promise<NewRecord[]> {
+    await this.confirm();
+    if (!this.#usesKeySubject(input)) {
+      return [await this.encodeConfirmed(input, subject)];
+    }
+    await this.#fetchOlderKeyEncoders();
+    const older = this.#listOlderKeyEncoders(input);
+    const latest = this.#plans.key.encoder!;
+    if (latest.refusal !== undefined) throw latest.refusal;
+    // A key of an older version must be deletable although the latest version rejects it.
+    const skipsLatest = older.length > 0 &&
+      !fitsKey(latest, lenientUtf8.decode(input.key));
+    const origins = { ...input.origins, key: "bytes" } as const;
+    const plain = await this.encodeConfirmed({ ...input, origins }, subject);
+    const { label } = this.#plans.key;
+    return [...older, ...skipsLatest ? [] : [latest]].map((encoder) =>
+      encodeField(plain, encoder, { role: "key", subject, label })
+    );
+  }
+
+  /**
    * Like `encode`, for a caller that calls `confirm` before each batch. It returns a
    * promise only if the record names a schema that must be fetched.
    */
@@ -138,6 +192,13 @@ export class RecordEncoder {
     input: InputRecord,
     subject: InputSubject,
   ): NewRecord | Promise<NewRecord> {
+    if (isTombstone(input) && this.#usesKeySubject(input)) {
+      if (this.#olderKeyEncoders === undefined) {
+        return this.#fetchOlderKeyEncoders()
+          .then(() => this.encodeConfirmed(input, subject));
+      }
+      this.#checkKeyHasOneForm(input, subject);
+    }
     const { origins: _origins, ...fields } = input;
     let record: NewRecord = fields;
     for (const role of ROLES) {
@@ -147,18 +208,18 @@ export class RecordEncoder {
         return this.#fetchNamed(plan, { role, subject })
           .then(() => this.encodeConfirmed(input, subject));
       }
+      if (plan.refusal !== undefined) throw plan.refusal;
       if (plan.encoder === undefined) {
         // A decoded field that is stored as JSON no longer has its schema.
         const wasDecoded = typeof input.origins?.[role] === "object";
         if (wasDecoded) record = omitSchemaHeader(record, role);
         continue;
       }
-      try {
-        record = encodeField(record, role, plan.encoder);
-      } catch (cause) {
-        if (!isProglogError(cause)) throw cause;
-        throw encodingError({ role, subject, label: plan.label }, cause);
-      }
+      record = encodeField(record, plan.encoder, {
+        role,
+        subject,
+        label: plan.label,
+      });
     }
     return record;
   }
@@ -167,14 +228,23 @@ export class RecordEncoder {
    * Returns the fields with which a record inherits the key of `source`: its JSON text if
    * this topic encodes keys, and otherwise its bytes and the header of their schema.
    */
-  async inheritKey(source: StoredRecord): Promise<Omit<InputRecord, "value">> {
+  async inheritKey(
+    source: StoredRecord,
+    sourceTopic: string,
+  ): Promise<Omit<InputRecord, "value">> {
     const { key, headers } = source;
     if (key.length === 0) return { key };
     if (this.#plans.key.encoder === undefined) {
       const name = HEADER_NAMES.key;
-      return { key, headers: headers.filter((it) => it.name === name) };
+      const isEncoded = looksEncoded({ role: "key", bytes: key, headers });
+      return {
+        key,
+        headers: headers.filter((it) => it.name === name),
+        ...isEncoded && { origins: { key: "bytes" } },
+      };
     }
     const result = await this.#schemas?.decode({
+      topic: sourceTopic,
       role: "key",
       bytes: key,
       headers,
@@ -182,6 +252,42 @@ export class RecordEncoder {
     return result?.kind === "decoded"
       ? { key: new TextEncoder().encode(result.json) }
       : { key };
+  }
+
+  /** Reports whether a record has a key that the topic's subject encodes by default. */
+  #usesKeySubject(input: InputRecord): boolean {
+    const plan = this.#plans.key;
+    return plan.subject !== undefined && hasField(input, "key") &&
+      this.#selectPlan(input, "key") === plan;
+  }
+
+  async #fetchOlderKeyEncoders(): Promise<void> {
+    if (this.#olderKeyEncoders !== undefined) return;
+    const { encoder, subject } = this.#plans.key;
+    const all = await listKeyEncoders(this.#schemas!, this.#topic, subject!);
+    // A schema that is registered again keeps its ID.
+    const byId = new Map(all.map((it) => [it.schema.id, it]));
+    byId.delete(encoder!.schema.id);
+    this.#olderKeyEncoders = [...byId.values()];
+  }
+
+  #listOlderKeyEncoders({ key }: InputRecord): Encoder[] {
+    const text = lenientUtf8.decode(key);
+    return this.#olderKeyEncoders!.filter((encoder) => fitsKey(encoder, text));
+  }
+
+  /** Throws if one tombstone would miss the records that have its key in an older version. */
+  #checkKeyHasOneForm(tombstone: InputRecord, subject: InputSubject): void {
+    const [older] = this.#listOlderKeyEncoders(tombstone);
+    if (older === undefined) return;
+    const reason = new ProglogError(
+      "invalid_argument",
+      `The key also fits schema ${older.schema.id}, whose records this tombstone would not delete. Name a schema in "key_schema_id", or use \`proglog produce --tombstone\``,
+    );
+    throw encodingError(
+      { role: "key", subject, label: this.#plans.key.label },
+      reason,
+    );
   }
 
   /** Returns how to encode a field, or the schema that must be fetched first. */
@@ -193,20 +299,18 @@ export class RecordEncoder {
     }
     if (typeof origin === "object") {
       const label = describeSelector(origin);
-      const encoder = this.#namedEncoders.get(label);
-      return encoder ? { encoder, isChosen: false, label } : origin;
+      const encoder = this.#namedEncoders.get(`${role} ${label}`);
+      if (encoder === undefined) return origin;
+      return { encoder, isChosen: false, label, refusal: encoder.refusal };
     }
     const { [role]: bytes = new Uint8Array(), headers = [] } = input;
     const isEncoded = origin === "bytes" ||
       looksEncoded({ role, bytes, headers });
-    if (plan.isChosen && !isEncoded) return plan;
-    if (plan.encoder && !isEncoded && !this.#warnedRoles.has(role)) {
-      this.#warnedRoles.add(role);
-      printNotice(
-        `consumed records without "${role}_schema_id" keep their plain ${role}s; to encode them, pass --${role}-schema`,
-      );
-    }
-    return { ...plan, encoder: undefined };
+    if (isEncoded) return KEEP_BYTES;
+    if (plan.isChosen || plan.encoder === undefined) return plan;
+    const reason =
+      `it was consumed without a schema, but the topic has the ${plan.label}`;
+    return { ...plan, refusal: plan.refusal ?? plainWriteError(role, reason) };
   }
 
   async #fetchNamed(
@@ -216,11 +320,14 @@ export class RecordEncoder {
     const label = describeSelector(identity);
     try {
       if (this.#schemas === undefined) throw missingRegistryError(place.role);
-      const encoder = await requireEncoder(this.#schemas, identity);
+      const encoder = await requireEncoder(this.#schemas, identity, {
+        topic: this.#topic,
+        role: place.role,
+      });
       if (this.#namedEncoders.size >= NAMED_ENCODERS_MAX) {
         this.#namedEncoders.clear();
       }
-      this.#namedEncoders.set(label, encoder);
+      this.#namedEncoders.set(`${place.role} ${label}`, encoder);
     } catch (cause) {
       const isInputError = isProglogError(cause, "invalid_argument") ||
         isProglogError(cause, "not_found");
@@ -242,22 +349,24 @@ export async function findTopicOfLog(
   return (await lookUpPartitions(client, [log]))(log).topic;
 }
 
-/** Returns the selector of an option's value. `subject` applies if it names only a message. */
-export function toSelector(
+/** Returns the selector of an option's value. The topic's subject applies if it names no schema. */
+export async function toSelector(
+  schemas: Schemas,
   choice: Exclude<SchemaChoice, "none"> | undefined,
-  subject: string,
-): SchemaSelector {
+  field: TopicField,
+): Promise<SchemaSelector> {
   return choice && ("id" in choice || "subject" in choice)
     ? choice
-    : { subject, ...choice };
+    : { subject: await schemas.findSubject(field), ...choice };
 }
 
 /** Returns the encoder of a schema. Throws `not_found` if the registry lacks it. */
 export async function requireEncoder(
   schemas: Schemas,
   selector: SchemaSelector,
+  use: EncoderUse,
 ): Promise<Encoder> {
-  const encoder = await schemas.findEncoder(selector);
+  const encoder = await schemas.findEncoder(selector, use);
   if (encoder !== undefined) return encoder;
   throw new ProglogError(
     "not_found",
@@ -267,22 +376,38 @@ export async function requireEncoder(
 }
 
 async function findPlan(
-  schemas: Schemas | undefined,
-  subject: string,
   choice: SchemaChoice | undefined,
+  { schemas, check, ...field }: TopicField & {
+    readonly schemas: Schemas;
+    readonly check: PlainWriteCheck;
+  },
 ): Promise<FieldPlan> {
-  const isChosen = choice !== undefined;
-  if (schemas === undefined || choice === "none") {
-    return { encoder: undefined, isChosen, label: "no schema" };
+  if (choice === "none") return { ...KEEP_BYTES, isChosen: true };
+  if (choice !== undefined) {
+    const selector = await toSelector(schemas, choice, field);
+    const encoder = await requireEncoder(schemas, selector, field);
+    const label = describeSelector(selector);
+    return { encoder, isChosen: true, label, refusal: encoder.refusal };
   }
-  const selector = toSelector(choice, subject);
-  const encoder = isChosen
-    ? await requireEncoder(schemas, selector)
-    : await schemas.findEncoder(selector);
-  return { encoder, isChosen, label: describeSelector(selector) };
+  const subject = { subject: await schemas.findSubject(field) };
+  const encoder = await schemas.findEncoder(subject, field);
+  const plan = { encoder, isChosen: false, label: describeSelector(subject) };
+  if (encoder) return { ...plan, subject, refusal: encoder.refusal };
+  const objection = await check.findObjection(field.role, subject.subject);
+  if (objection === undefined) return plan;
+  return { ...plan, refusal: plainWriteError(field.role, objection) };
 }
 
-function describeSelector(selector: SchemaSelector): string {
+function plainWriteError(role: FieldRole, reason: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot store a plain ${role}: ${reason}. Select a schema with --${role}-schema, or store it as it is with --${role}-schema none or --schema-registry none`,
+    { details: { kind: "schema_refusal" }, outcome: "not_done" },
+  );
+}
+
+/** Returns the name of a schema in messages, such as "subject orders-value". */
+export function describeSelector(selector: SchemaSelector): string {
   const message = selector.message ? `#${selector.message}` : "";
   if ("id" in selector) return `schema ${selector.id}${message}`;
   const { subject, version } = selector;
@@ -300,14 +425,25 @@ function hasField(
     : value.length > 0 || (flags & TOMBSTONE_FLAG) === 0;
 }
 
+/** Reports whether a record deletes its key. */
+export function isTombstone({ flags = 0 }: NewRecord): boolean {
+  return (flags & TOMBSTONE_FLAG) !== 0;
+}
+
 /** Encodes the key or the value of a record, and updates the header of its schema. */
 function encodeField(
   record: NewRecord,
-  role: FieldRole,
   encoder: Encoder,
+  place: FieldPlace,
 ): NewRecord {
-  const text = toText(record[role]!);
-  let bytes = role === "key" ? encodeKey(encoder, text) : encoder.encode(text);
+  const { role } = place;
+  let bytes: Uint8Array;
+  try {
+    const text = toText(record[role]!);
+    bytes = role === "key" ? encodeKey(encoder, text) : encoder.encode(text);
+  } catch (cause) {
+    throw isProglogError(cause) ? encodingError(place, cause) : cause;
+  }
   const { headers = [], flags = 0 } = record;
   const former = headers.findLast(({ name }) => name === HEADER_NAMES[role]);
   let header = encoder.createHeader(role);
@@ -335,7 +471,7 @@ function omitSchemaHeader(record: NewRecord, role: FieldRole): NewRecord {
 }
 
 function isPrefix({ value }: RecordHeader, bytes: Uint8Array): boolean {
-  return value.length >= PREFIX_BYTES &&
+  return value.length >= ID_BYTES &&
     equalBytes(value, bytes.subarray(0, value.length));
 }
 
@@ -361,11 +497,7 @@ function toText(bytes: Uint8Array): string {
 }
 
 function encodingError(
-  { role, subject, label }: {
-    readonly role: FieldRole;
-    readonly subject: InputSubject;
-    readonly label: string;
-  },
+  { role, subject, label }: FieldPlace,
   cause: ProglogError,
 ): ProglogError {
   const isLine = typeof subject === "number";

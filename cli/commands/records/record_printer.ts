@@ -13,6 +13,7 @@ import type { KeyFilter } from "./key_filter.ts";
 import {
   type DecodedFields,
   type RecordDecoder,
+  type Strictness,
   toDisplayBytes,
 } from "./record_decoder.ts";
 import { type RecordFormatter, TOMBSTONE_TEXT } from "./record_format.ts";
@@ -60,6 +61,8 @@ export interface PrintOptions {
   readonly topic?: string | undefined;
   /** The decoder of keys and values. The format "raw" uses it only to filter by key. */
   readonly decoder?: RecordDecoder | undefined;
+  /** Whether a record whose schema is missing is printed with its bytes. By default it is an error. */
+  readonly showsMissingSchemas?: boolean;
   readonly hint?: RegistryHint | undefined;
 }
 
@@ -87,6 +90,7 @@ export class Printer {
   readonly #key: KeyFilter | undefined;
   readonly #topic: string | undefined;
   readonly #decoder: RecordDecoder | undefined;
+  readonly #strictness: Strictness | undefined;
   readonly #hint: RegistryHint | undefined;
   readonly #headers: readonly HeaderFilter[] | undefined;
   readonly #limit: Pick<TimeLimit, "untilMs" | "skewMs">;
@@ -104,6 +108,7 @@ export class Printer {
     this.#decoder = format === "raw" && key === undefined
       ? undefined
       : options.decoder;
+    this.#strictness = options.showsMissingSchemas ? undefined : "schema";
     this.#hint = options.hint;
     this.#headers = headers;
     this.#remainingCount = countMax;
@@ -147,8 +152,10 @@ export class Printer {
     const cursor = new RecordCursor(batch.records);
     if (this.isFinishedAt(batch) || !cursor.next()) return false;
     if (!this.#matchesMetadata(cursor, batch)) return false;
-    const decodedKey = await this.#decodeKey(cursor);
-    await this.#key?.prepare(decodedKey);
+    const decodedKey = await this.#decodeKey(cursor, batch);
+    const offset = batch.baseOffset;
+    await this.#check({ batch, cursor, offset, decodedKey }, this.#strictness);
+    await this.#key?.prepare(decodedKey, this.#topicOf(batch));
     return this.#matchesKey(cursor, decodedKey);
   }
 
@@ -162,14 +169,17 @@ export class Printer {
    * the registry fails, in which case only some of the records may have been printed.
    */
   async printAll(batches: readonly PrintableBatch[]): Promise<boolean> {
-    await this.#renderAll(batches, writeOut);
+    await this.#renderAll(batches, writeOut, this.#strictness);
     return this.#remainingCount === 0;
   }
 
-  /** Returns the output for batches without writing it. Their records count as printed. */
+  /**
+   * Returns the input of a command for batches, whose records count as printed. Rejects if
+   * one of them does not decode.
+   */
   async render(batches: readonly PrintableBatch[]): Promise<Uint8Array> {
     const pieces: Uint8Array[] = [];
-    await this.#renderAll(batches, (bytes) => pieces.push(bytes));
+    await this.#renderAll(batches, (bytes) => pieces.push(bytes), "any");
     return concatBytes(pieces);
   }
 
@@ -177,6 +187,7 @@ export class Printer {
   async #renderAll(
     batches: readonly PrintableBatch[],
     write: (bytes: Uint8Array) => void,
+    strictness: Strictness | undefined,
   ): Promise<void> {
     const output = new OutputBuffer(write);
     const copiesValues = this.#decoder === undefined &&
@@ -191,14 +202,21 @@ export class Printer {
       }
       for (let index = 0; this.#remainingCount > 0 && cursor.next(); index++) {
         if (!this.#matchesMetadata(cursor, batch)) continue;
-        let decodedKey = this.#decodeKey(cursor);
+        let decodedKey = this.#decodeKey(cursor, batch);
         if (decodedKey instanceof Promise) decodedKey = await decodedKey;
-        const preparing = this.#key?.prepare(decodedKey);
+        const preparing = this.#key?.prepare(decodedKey, this.#topicOf(batch));
         if (preparing !== undefined) await preparing;
         const offset = batch.baseOffset +
           (batch.offsetDeltas?.[index] ?? index);
         if (!this.#matchesKey(cursor, decodedKey)) {
           // A key that does not decode may be the one that the user looks for.
+          if (decodedKey?.kind === "undecodable") {
+            output.flush();
+            await this.#check(
+              { batch, cursor, offset, decodedKey },
+              strictness,
+            );
+          }
           const { topic, partition } = batch;
           const place = { topic, partition, offset };
           this.#decoder?.reportFailures({ decodedKey }, place);
@@ -206,27 +224,45 @@ export class Printer {
         }
         let decodedValue = this.#decodeValue(cursor, batch);
         if (decodedValue instanceof Promise) decodedValue = await decodedValue;
+        const record = { batch, cursor, offset, decodedKey, decodedValue };
+        if (
+          decodedKey?.kind === "undecodable" ||
+          decodedValue?.kind === "undecodable"
+        ) {
+          output.flush();
+          await this.#check(record, strictness);
+        }
         this.#countRecord();
-        this.#renderRecord(output, {
-          batch,
-          cursor,
-          offset,
-          decodedKey,
-          decodedValue,
-        });
+        this.#renderRecord(output, record);
       }
     }
     output.flush();
   }
 
-  #decodeKey(cursor: RecordCursor): Decoding {
+  /** Rejects if a key or value that did not decode must stop the reader. */
+  async #check(
+    selected: SelectedRecord,
+    strictness: Strictness | undefined,
+  ): Promise<void> {
+    if (strictness === undefined) return;
+    const { batch: { topic, partition }, cursor, offset } = selected;
+    const record = {
+      key: readKey(cursor),
+      value: readValue(cursor),
+      headers: readHeaders(cursor),
+    };
+    const place = { topic, partition, offset };
+    await this.#decoder?.check(selected, { record, place, strictness });
+  }
+
+  #decodeKey(cursor: RecordCursor, batch: PrintableBatch): Decoding {
     const printsKey = this.#format !== "lines" && this.#format !== "raw";
     if (!cursor.hasKey || !(printsKey || this.#key)) return undefined;
     return this.#decoder?.decodeField({
       role: "key",
       bytes: readKey(cursor),
       headers: readHeaders(cursor),
-    });
+    }, batch.topic);
   }
 
   #decodeValue(cursor: RecordCursor, batch: PrintableBatch): Decoding {
@@ -235,7 +271,7 @@ export class Printer {
       role: "value",
       bytes: readValue(cursor),
       headers: readHeaders(cursor),
-    });
+    }, batch.topic);
   }
 
   #checkHint({ records, isTranslated }: PrintableBatch): void {
@@ -302,6 +338,10 @@ export class Printer {
     const isInTime = timestampMaxMs === Infinity ||
       (!cursor.usesAppendTime && cursor.timestampMs <= timestampMaxMs);
     return isInTime && this.#matchesHeaders(cursor);
+  }
+
+  #topicOf(batch: PrintableBatch): string {
+    return batch.topic ?? this.#topic ?? "";
   }
 
   #matchesKey(cursor: RecordCursor, decoded?: DecodeResult): boolean {

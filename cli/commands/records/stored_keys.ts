@@ -1,9 +1,13 @@
 /** Finds the bytes under which a typed key may be stored, given the schemas of its topic. */
 import { isProglogError } from "../../../core/errors.ts";
 import type { Encoder, Schemas } from "../../schemas/types.ts";
-import { encodeKey } from "../../schemas/keys.ts";
-import { requireEncoder, toSelector } from "./record_encoder.ts";
-import { PREFIX_BYTES } from "./registry.ts";
+import { encodeKey, listKeyEncoders } from "../../schemas/keys.ts";
+import { ID_BYTES } from "../../schemas/framing.ts";
+import {
+  describeSelector,
+  requireEncoder,
+  toSelector,
+} from "./record_encoder.ts";
 import type { SchemaChoice } from "./schema_options.ts";
 
 /** A form in which a key may be stored. */
@@ -36,10 +40,20 @@ export async function listStoredKeys(
     if (bytes.length === 0 || keys.has(bytes.toBase64())) return;
     keys.set(bytes.toBase64(), { bytes, needsHeader });
   };
-  let mismatch =
-    `the registry has no subject ${topic}-key, so only the plain key was looked up`;
+  const use = { topic, role: "key", isLookup: true } as const;
+  const selector = await toSelector(schemas, choice, use);
+  const isSubject = "subject" in selector && selector.version === undefined;
+  const encoders = isSubject
+    ? await listKeyEncoders(schemas, topic, selector)
+    : [];
+  if (encoders.length === 0 && choice !== undefined) {
+    encoders.push(await requireEncoder(schemas, selector, use));
+  }
+  let mismatch = `the registry has no ${
+    describeSelector(selector)
+  }, so only the plain key was looked up`;
   let hasFit = false;
-  for (const encoder of await listEncoders(schemas, `${topic}-key`, choice)) {
+  for (const encoder of encoders) {
     try {
       const bytes = encodeKey(encoder, text);
       const isInHeader = encoder.createHeader("key") !== undefined;
@@ -55,33 +69,9 @@ export async function listStoredKeys(
   return { keys: [...keys.values()], mismatch: hasFit ? undefined : mismatch };
 }
 
-/** Returns the encoder of the selected schema, or those of all versions of a subject. */
-async function listEncoders(
-  schemas: Schemas,
-  defaultSubject: string,
-  choice: Exclude<SchemaChoice, "none"> | undefined,
-): Promise<Encoder[]> {
-  const selector = toSelector(choice, defaultSubject);
-  const isSubject = "subject" in selector && selector.version === undefined;
-  const versions = isSubject
-    ? await schemas.listVersions(selector.subject)
-    : [];
-  if (versions.length === 0) {
-    return choice === undefined
-      ? []
-      : [await requireEncoder(schemas, selector)];
-  }
-  const encoders: Encoder[] = [];
-  for (const version of versions) {
-    const encoder = await schemas.findEncoder({ ...selector, version });
-    if (encoder !== undefined) encoders.push(encoder);
-  }
-  return encoders;
-}
-
 /** Removes the schema's ID and Protobuf's message indexes, which a header would hold. */
 function stripPrefix(bytes: Uint8Array, { format }: Encoder): Uint8Array {
-  let position = PREFIX_BYTES;
+  let position = ID_BYTES;
   if (format === "PROTOBUF") {
     // The count is a zigzag varint. Limits on nesting keep it within one byte.
     let indexCount = bytes[position++]! >> 1;

@@ -7,7 +7,11 @@ import type {
 } from "../../../net/client/mod.ts";
 import type { Schemas } from "../../schemas/types.ts";
 import type { InputRecord } from "../records/input_schemas.ts";
-import { findTopicOfLog, RecordEncoder } from "../records/record_encoder.ts";
+import {
+  findTopicOfLog,
+  isTombstone,
+  RecordEncoder,
+} from "../records/record_encoder.ts";
 
 /** The lists of an append whose items have a key or a value. */
 const RECORD_LISTS = ["records", "newJobs", "expectKeys"] as const;
@@ -27,7 +31,7 @@ export async function encodeTransaction(
     const topic = `${append.topic ?? ""}` ||
       await findTopicOfLog(client, `${append.log || DEFAULT_LOG}`);
     const encoder = encoders.get(topic) ??
-      await RecordEncoder.open(topic, { schemas });
+      await RecordEncoder.open(client, topic, { schemas });
     encoders.set(topic, encoder);
     appends.push(await encodeAppend(append, encoder, `appends[${n}]`));
   }
@@ -43,18 +47,34 @@ async function encodeAppend(
   for (const name of RECORD_LISTS) {
     const items: unknown = append[name];
     if (!Array.isArray(items)) continue;
-    encoded[name] = await Array.fromAsync(
-      items,
-      async (item: InputRecord, n) => {
-        const subject = `${path}.${name}[${n}]`;
-        if (name !== "expectKeys") return await encoder.encode(item, subject);
-        const origins = { ...item.origins, value: "bytes" } as const;
-        const record = { ...item, value: new Uint8Array(), origins };
-        const { key } = await encoder.encode(record, subject);
-        const { origins: _origins, ...condition } = item;
-        return { ...condition, key };
-      },
-    );
+    const lists = await Array.fromAsync(items, async (item: InputRecord, n) => {
+      const subject = `${path}.${name}[${n}]`;
+      if (name === "expectKeys") {
+        return await encodeCondition(item, encoder, subject);
+      }
+      return name === "records" && isTombstone(item)
+        ? await encoder.encodeForEachKeyVersion(item, subject)
+        : [await encoder.encode(item, subject)];
+    });
+    encoded[name] = lists.flat();
   }
   return encoded;
+}
+
+/** Encodes the key of a condition. A key is absent only if no version of its schema has it. */
+async function encodeCondition(
+  item: InputRecord & { readonly absent?: unknown },
+  encoder: RecordEncoder,
+  subject: string,
+): Promise<object[]> {
+  const { origins, ...condition } = item;
+  const input: InputRecord = {
+    ...item,
+    value: new Uint8Array(),
+    origins: { ...origins, value: "bytes" },
+  };
+  const records = item.absent === true
+    ? await encoder.encodeForEachKeyVersion(input, subject)
+    : [await encoder.encode(input, subject)];
+  return records.map(({ key }) => ({ ...condition, key }));
 }

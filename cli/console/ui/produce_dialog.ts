@@ -40,14 +40,20 @@ export function ProduceDialog(props: Props) {
     setBusy(true);
     try {
       // The cluster chooses the partition from the encoded key, as Kafka's producers do.
-      const record = {
-        key: key === "" ? "" : await keySchema.encode(key),
-        ...(isTombstone
-          ? { flags: TOMBSTONE_FLAG }
-          : { value: await valueSchema.encode(value) }),
-      };
-      const text = await appendRecord(props, record);
-      setStatus({ kind: "good", text });
+      const records = isTombstone && key !== ""
+        ? (await keySchema.encodeForTombstones(key))
+          .map((key) => ({ key, flags: TOMBSTONE_FLAG }))
+        : [{
+          key: key === "" ? "" : await keySchema.encode(key),
+          ...(isTombstone
+            ? { flags: TOMBSTONE_FLAG }
+            : { value: await valueSchema.encode(value) }),
+        }];
+      const texts = await Array.fromAsync(
+        records,
+        (record) => appendRecord(props, record),
+      );
+      setStatus({ kind: "good", text: texts.join(". ") });
       setValue("");
       setSpent(true);
     } catch (error) {

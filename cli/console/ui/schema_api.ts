@@ -19,6 +19,7 @@ const REQUEST_CHARS_TARGET = 400_000;
 const FIELD_CHARS_MAX = 14_000_000;
 const TOO_LARGE: DecodeResult = {
   kind: "undecodable",
+  fault: "data",
   reason: "it is larger than 10 MB, the limit of the console",
 };
 
@@ -94,6 +95,17 @@ export function describeSubject(
 /** Encodes JSON, and returns base64. The error for JSON that does not fit names the field. */
 export async function encodeJson(request: EncodeRequest): Promise<string> {
   return (await send<EncodeResponse>("/schemas/encode", request)).bytes;
+}
+
+/** Returns the forms of a key under all versions of its subject, in base64. */
+export async function encodeTombstoneKeys(
+  request: EncodeRequest,
+): Promise<string[]> {
+  const { bytes, otherKeys } = await send<EncodeResponse>("/schemas/encode", {
+    ...request,
+    isTombstone: true,
+  });
+  return [...otherKeys, bytes];
 }
 
 async function send<Response extends object>(

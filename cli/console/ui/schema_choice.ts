@@ -8,7 +8,12 @@ import type {
 } from "../../shared/schema_messages.ts";
 import { errorMessage } from "./format.ts";
 import { encodeText } from "./rows.ts";
-import { describeSubject, encodeJson, hasRegistry } from "./schema_api.ts";
+import {
+  describeSubject,
+  encodeJson,
+  encodeTombstoneKeys,
+  hasRegistry,
+} from "./schema_api.ts";
 import { getInputValue, html } from "./view.ts";
 
 const NONE = "none";
@@ -21,6 +26,8 @@ export interface SchemaChoice {
   readonly isMade: boolean;
   /** Returns the bytes of the input in base64. Throws if it does not fit the schema. */
   encode(text: string): Promise<string>;
+  /** Returns every form of a key that tombstones must delete, in base64. */
+  encodeForTombstones(text: string): Promise<string[]>;
 }
 
 /** The retry state that the fields of a form share, so that one retry repeats all failed lookups. */
@@ -36,23 +43,30 @@ export function useSchemaChoice(
 ): SchemaChoice {
   const [subject, setSubject] = useState<SubjectResponse>();
   const [failure, setFailure] = useState("");
-  // It stays empty during an outage, so that no text reaches a topic of encoded records
-  // unless the user chooses that.
+  // It stays empty if the registry fails or seems to have lost the subject, so that no text
+  // reaches a topic of encoded records unless the user chooses that.
   const [version, setVersion] = useState(hasRegistry() ? "" : NONE);
   const [message, setMessage] = useState("");
   useEffect(() => {
     if (!hasRegistry() || subject !== undefined) return;
     describeSubject(request).then((subject) => {
+      if (subject.objection !== undefined) {
+        return setFailure(`Cannot choose a schema: ${subject.objection}`);
+      }
       setSubject(subject);
       setVersion(`${subject.versions.at(-1) ?? NONE}`);
       setFailure("");
     }, (error) => setFailure(errorMessage(error)));
   }, [retryCount]);
-  const encode = async (text: string) => {
-    if (version === NONE) return encodeText(text);
-    const schema = { version: Number(version), message: message || undefined };
-    return await encodeJson({ ...request, json: text, schema });
-  };
+  const schema = { version: Number(version), message: message || undefined };
+  const encode = async (json: string) =>
+    version === NONE
+      ? encodeText(json)
+      : await encodeJson({ ...request, json, schema });
+  const encodeForTombstones = async (json: string) =>
+    version === NONE
+      ? [encodeText(json)]
+      : await encodeTombstoneKeys({ ...request, json, schema });
   const label = capitalize(request.role);
   const options =
     subject?.versions.toReversed().map((version) =>
@@ -80,5 +94,10 @@ export function useSchemaChoice(
       class="quiet">The registry has no subject ${subject
         .subject}, so the text is stored as it is.</p>
   `;
-  return { fields: fields || note, isMade: version !== "", encode };
+  return {
+    fields: fields || note,
+    isMade: version !== "",
+    encode,
+    encodeForTombstones,
+  };
 }

@@ -39,10 +39,11 @@ Deno.test("the schema routes do not reach the registry without the permission on
 
 Deno.test("/schemas/encode uses only the subject of its topic", async () => {
   const findEncoder = () => Promise.resolve(undefined);
+  const findSubject = ({ topic, role }) => Promise.resolve(`${topic}-${role}`);
   const schema = { subject: "pay-value", version: 2 };
   const request = { topic: "orders", role: "key", json: "1", schema };
   await assert.rejects(
-    serve({ findEncoder }, "produce:orders")("encode", request),
+    serve({ findEncoder, findSubject }, "produce:orders")("encode", request),
     /the registry has no version 2 of orders-key/,
   );
 });

@@ -9,13 +9,16 @@ import {
   RECHECK_INTERVAL_MS,
   REFERENCES_MAX,
   RESPONSE_BYTES_MAX,
+  RETRIES_MAX,
   SCHEMA_BYTES_MAX,
 } from "../../../cli/schemas/limits.ts";
 import { openSchemas } from "../../../cli/schemas/schemas.ts";
 import type {
   DecodeResult,
+  EncoderUse,
   RecordField,
   RegistryOptions,
+  SchemaSelector,
 } from "../../../cli/schemas/types.ts";
 import { findHint } from "../../../cli/terminal/hints.ts";
 import {
@@ -25,6 +28,8 @@ import {
 } from "../../support/fake_registry.ts";
 import { makeTestCertificates } from "../../support/test_certificates.ts";
 
+const VALUES = { topic: "orders", role: "value" } as const;
+
 /** Starts a registry whose schema 1 is an int, and a client with a manual clock. */
 function setUp(
   server: FakeRegistryOptions = {},
@@ -33,19 +38,28 @@ function setUp(
   const registry = new FakeRegistry(server);
   const first = registry.register("numbers", '"int"');
   const clock = { nowMs: 0, wallMs: () => 0, monotonicMs: () => clock.nowMs };
-  const schemas = openSchemas({
+  const opened = openSchemas({
     url: registry.url,
     timeoutMs: 30_000,
+    retryDelayMs: 1,
     ...client,
   }, clock);
+  const schemas = {
+    ...opened,
+    findEncoder: (selector: SchemaSelector, use: EncoderUse = VALUES) =>
+      opened.findEncoder(selector, use),
+  };
   return {
     registry,
+    /** Returns the requests so far, except those for associations. */
+    listLookups: () =>
+      registry.requests.filter((it) => !it.includes("/associations/")),
     first,
     clock,
     schemas,
     /** Decodes the int 1 with a schema, and returns the JSON or the reason. */
-    read: async (id: number): Promise<string> =>
-      show(await schemas.decode(value(frame(id, [2])))),
+    read: async (id: number, topic: string = VALUES.topic): Promise<string> =>
+      show(await schemas.decode({ ...value(frame(id, [2])), topic })),
     async [Symbol.asyncDispose]() {
       schemas.close();
       await registry.stop();
@@ -60,7 +74,7 @@ function value(
   const headers = header
     ? [{ name: "__value_schema_id", value: Uint8Array.from(header) }]
     : [];
-  return { role: "value", bytes: Uint8Array.from(bytes), headers };
+  return { ...VALUES, bytes: Uint8Array.from(bytes), headers };
 }
 
 function show(result: DecodeResult): string {
@@ -78,6 +92,7 @@ Deno.test("decode() shares one request, and is then synchronous", async () => {
     schema: { id: 1 },
   });
   assert.deepEqual(test.registry.requests, [
+    "GET /apis/ccompat/v7/associations/resources/-/orders",
     "GET /apis/ccompat/v7/schemas/ids/1",
   ]);
 });
@@ -124,7 +139,7 @@ Deno.test("findEncoder() selects a schema, and sees a new latest version", async
   const { registry, schemas, first } = test;
   const subject = "a/b c";
   assert.equal(await schemas.findEncoder({ subject }), undefined);
-  assert.deepEqual(await schemas.listVersions(subject), []);
+  assert.deepEqual((await schemas.listVersions(subject)).versions, []);
   registry.register(subject, '"long"');
   assert.deepEqual(
     (await schemas.findEncoder({ subject }))?.encode("1"),
@@ -135,7 +150,7 @@ Deno.test("findEncoder() selects a schema, and sees a new latest version", async
     (await schemas.findEncoder({ subject }))?.encode("1"),
     frame(3, [0x31]),
   );
-  assert.deepEqual(await schemas.listVersions(subject), [1, 2]);
+  assert.deepEqual((await schemas.listVersions(subject)).versions, [1, 2]);
   const old = await schemas.findEncoder({ subject, version: 1 });
   assert.deepEqual(old?.schema, { id: 2 });
   assert.equal(old.createHeader("value"), undefined);
@@ -200,7 +215,7 @@ Deno.test("decode() reads each reference once, also in a cycle", async () => {
     );
   assert.equal(await decode("[null,[null]]"), "[null,[null]]");
   assert.match(await decode("[1]"), /does not fit schema 2: \[0\]: /);
-  assert.equal(registry.requests.length, 4);
+  assert.equal(test.listLookups().length, 4);
 });
 
 Deno.test("decode() gives the reason why a schema cannot be used", async () => {
@@ -245,7 +260,7 @@ Deno.test("decode() remembers an unknown ID briefly", async () => {
   assert.match(await test.read(2), /has no schema 2/);
   test.registry.register("late", '"int"');
   assert.match(await test.read(2), /has no schema 2/);
-  assert.equal(test.registry.requests.length, 1);
+  assert.equal(test.listLookups().length, 1);
   test.clock.nowMs += MISS_TTL_MS;
   assert.equal(await test.read(2), "1");
 });
@@ -257,7 +272,7 @@ Deno.test("decode() bounds the requests for binary data, and still finds schemas
     (_, index) => test.read(2 ** 24 + index),
   );
   assert.match((await Promise.all(noise)).at(-1)!, /was not looked up/);
-  assert.equal(test.registry.requests.length, MISSES_MAX);
+  assert.equal(test.listLookups().length, MISSES_MAX);
   assert.equal(await test.read(1), "1");
 });
 
@@ -270,7 +285,7 @@ Deno.test("decode() evicts the least recently used schema", async () => {
   }
   test.registry.requests.length = 0;
   assert.deepEqual([await test.read(1), await test.read(2)], ["1", "1"]);
-  assert.deepEqual(test.registry.requests, ["GET /schemas/ids/2"]);
+  assert.deepEqual(test.listLookups(), ["GET /schemas/ids/2"]);
 });
 
 Deno.test("openSchemas() names a registry that fails, and recovers", async () => {
@@ -403,7 +418,7 @@ Deno.test("decode() continues after a GUID that the registry cannot look up", as
     });
   const guid = Uint8Array.fromHex(`01${test.first.guid.replaceAll("-", "")}`);
   const result = await test.schemas.decode({
-    role: "value",
+    ...VALUES,
     bytes: Uint8Array.of(2),
     headers: [{ name: "__value_schema_id", value: guid }],
   });
@@ -436,7 +451,8 @@ Deno.test("decode() and findEncoder() notice a reused ID, but keep a schema duri
   test.clock.nowMs += RECHECK_INTERVAL_MS;
   assert.equal(await test.read(1), "1");
   const reuse = (schema) =>
-    test.registry.failure = () => Response.json({ id: 1, schema });
+    test.registry.failure = ({ url }) =>
+      Response.json(url.includes("/associations/") ? [] : { id: 1, schema });
   reuse('{"type":"enum","name":"E","symbols":["A","B"]}');
   test.clock.nowMs += RECHECK_INTERVAL_MS;
   assert.deepEqual(await Promise.all([test.read(1), test.read(1)]), [
@@ -494,4 +510,154 @@ Deno.test("Encoder.confirm() accepts a registry that formats a schema differentl
     );
   test.clock.nowMs += RECHECK_INTERVAL_MS;
   await assert.doesNotReject(encoder.confirm());
+});
+
+function toEnum(symbol: string) {
+  return { type: "enum", name: "E", symbols: ["unused", symbol] };
+}
+
+Deno.test("decode() finds an ID in the context of the topic's subject", async () => {
+  await using test = setUp();
+  const { registry, read } = test;
+  registry.register(":.eu:orders-value", toEnum("EU"));
+  registry.register(":.us:shop.Order", toEnum("US"));
+  const older = registry.register(":.us:shop.Legacy", toEnum("LEGACY"));
+  registry.associate("sales", "value", ":.us:shop.Order");
+  const rows = {
+    "refunds": "1",
+    "orders": '"EU"',
+    "orders/3": '"EU"',
+    "orders.dead": '"EU"',
+    "orders/3.dead": '"EU"',
+    "sales": '"US"',
+  };
+  // The second round reads from the cache, and the third after its checks.
+  for (const elapsedMs of [0, 0, RECHECK_INTERVAL_MS]) {
+    test.clock.nowMs += elapsedMs;
+    for (const [topic, json] of Object.entries(rows)) {
+      assert.equal(await read(1, topic), json, topic);
+    }
+  }
+  assert.equal(await read(older.id, "sales"), '"LEGACY"');
+});
+
+Deno.test("findEncoder() resolves references and checks in the context of its schema", async () => {
+  await using test = setUp();
+  const { registry, schemas } = test;
+  registry.register("types", toEnum("DEFAULT"));
+  registry.register(":.eu:types", toEnum("EU"));
+  const { id } = registry.register(":.eu:orders-value", '["null","E"]', {
+    references: [{ name: "E", subject: "types", version: 1 }],
+  });
+  const selectors = [{ subject: ":.eu:orders-value" }, {
+    subject: "orders-value",
+  }, { id }];
+  for (const selector of selectors) {
+    const encoder = (await schemas.findEncoder(selector))!;
+    assert.deepEqual(encoder.encode('"EU"'), frame(id, [2, 2]));
+    test.clock.nowMs += RECHECK_INTERVAL_MS;
+    await encoder.confirm();
+  }
+  assert.deepEqual(await schemas.listVersions("orders-value"), {
+    subject: ":.eu:orders-value",
+    versions: [1],
+  });
+});
+
+Deno.test("findSubject() follows an association, and refuses to choose among several", async () => {
+  await using test = setUp();
+  const { registry, schemas } = test;
+  assert.equal(await schemas.findSubject(VALUES), "orders-value");
+  registry.associate("orders", "value", "shop.Order");
+  assert.equal(await schemas.findSubject(VALUES), "shop.Order");
+  assert.equal(
+    await schemas.findSubject({ ...VALUES, role: "key" }),
+    "orders-key",
+  );
+  registry.associate("orders", "value", ":.eu:shop.Order");
+  await assert.rejects(schemas.findSubject(VALUES), {
+    details: { kind: "schema_refusal" },
+  });
+  assert.partialDeepStrictEqual(await schemas.decode(value(frame(1, [2]))), {
+    kind: "undecodable",
+    fault: "schema",
+  });
+});
+
+Deno.test("a rule forbids the actions that depend on it", async () => {
+  await using test = setUp();
+  const rule = {
+    name: "r",
+    type: "ENCRYPT",
+    kind: "TRANSFORM",
+    mode: "WRITEREAD",
+  };
+  const rows: [string, object, string[]][] = [
+    ["a field transform", { domainRules: [rule] }, ["read"]],
+    ["a payload transform", { encodingRules: [rule] }, []],
+    ["a condition", {
+      domainRules: [{ ...rule, kind: "CONDITION", mode: "WRITE" }],
+    }, ["lookup", "read"]],
+    ...[
+      { domainRules: [{ ...rule, disabled: true }] },
+      { domainRules: [{ ...rule, mode: "READ" }] },
+      { domainRules: [rule], enableAt: "NONE" },
+      { migrationRules: [{ ...rule, mode: "UPGRADE" }] },
+    ].map((
+      ruleSet,
+    ): [string, object, string[]] => [JSON.stringify(ruleSet), ruleSet, [
+      "write",
+      "lookup",
+      "read",
+    ]]),
+  ];
+  for (const [name, ruleSet, expected] of rows) {
+    const { id, guid, subject } = test.registry.register("s", '"int"', {
+      ruleSet,
+    });
+    for (const selector of [{ id }, { id: guid }, { subject }]) {
+      const allowed: string[] = [];
+      for (const isLookup of [false, true]) {
+        const encoder =
+          (await test.schemas.findEncoder(selector, { ...VALUES, isLookup }))!;
+        try {
+          encoder.encode("1");
+          allowed.push(isLookup ? "lookup" : "write");
+        } catch (error) {
+          assert.equal(error.details.kind, "schema_refusal");
+        }
+      }
+      if (await test.read(id) === "1") allowed.push("read");
+      assert.deepEqual(allowed, expected, name);
+    }
+  }
+});
+
+Deno.test("openSchemas() repeats a request after a transient status, a bounded number of times", async () => {
+  await using test = setUp();
+  const { registry, schemas } = test;
+  const countRequests = async (status: number, failureCount: number) => {
+    registry.requests.length = 0;
+    registry.failure = () => {
+      if (registry.requests.length >= failureCount) {
+        registry.failure = undefined;
+      }
+      return new Response("", { status });
+    };
+    const found = await schemas.findEncoder({ subject: "numbers" }).catch(() =>
+      undefined
+    );
+    return [found !== undefined, registry.requests.length];
+  };
+  for (const status of [408, 429, 500, 502, 503, 504]) {
+    assert.deepEqual(await countRequests(status, RETRIES_MAX), [
+      true,
+      RETRIES_MAX + 1,
+    ]);
+    assert.deepEqual(await countRequests(status, Infinity), [
+      false,
+      RETRIES_MAX + 1,
+    ]);
+  }
+  assert.deepEqual(await countRequests(403, 1), [false, 1]);
 });

@@ -143,22 +143,23 @@ Deno.test("queues show tells a tombstone from an empty value", async () => {
   );
 });
 
-Deno.test("work names an undecoded value as the reason of a failure", async () => {
+Deno.test("work fails the attempt of a job with invalid data, without running the command", async () => {
   await using fixture = await Fixture.start();
-  const { client } = fixture.cluster;
-  await fixture.output("topics create jobs");
-  await client.produce([{ value: frame(999, [1]) }, "stop"], { log: "jobs" });
+  const { client, directory } = fixture.cluster;
+  const { valueSchema } = await fixture.createOrders("jobs");
+  await client.produce([{ value: frame(valueSchema.id, [1]) }, "stop"], {
+    log: "jobs",
+  });
   // The status 127 of the second job stops the worker.
   await fixture.failure("work -t jobs --max-attempts 1 --exec", [
-    "grep -q stop && exit 127; exit 1",
+    `cat >> ${directory}/input; exit 127`,
   ]);
+  assert.equal(Deno.readTextFileSync(`${directory}/input`), "stop");
   const job = await client.queues.job({
     log: "jobs",
     queue: "workers",
     offset: 0,
   });
-  assert.match(
-    job.reason,
-    /^the value is not decoded: .* no schema 999; the command/,
-  );
+  assert.equal(job.state, "dead");
+  assert.match(job.reason, /does not fit schema/);
 });

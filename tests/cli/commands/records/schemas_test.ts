@@ -27,7 +27,7 @@ Deno.test("consume decodes keys and values with a registry", async (t) => {
   await cluster.client.produce([
     { key: key("anna"), value: order(1, "pen") },
     { key: key("ben"), value: order(2, "ink") },
-    { key: key("cem"), value: frame(99, [1]) },
+    { key: key("cem"), value: frame(valueSchema.id, [1]) },
     { key: "plain", value: "text" },
     { key: key("anna"), tombstone: true },
   ], { log: "orders" });
@@ -37,10 +37,13 @@ Deno.test("consume decodes keys and values with a registry", async (t) => {
     "in every format, and continues after a bad record",
     async () => {
       const { out, err } = await fixture.run("consume -t orders");
-      assert.equal(out, `${pen}\n${ink}\n\0\0\0\0c\x01\ntext\n<tombstone>\n`);
+      assert.equal(
+        out,
+        `${pen}\n${ink}\n\0\0\0\0\x02\x01\ntext\n<tombstone>\n`,
+      );
       assert.match(
         err,
-        /value at offset 2 of partition 0 is not decoded: .*99/,
+        /value at offset 2 of partition 0 is not decoded: .*schema 2/,
       );
       assert.equal(
         await fixture.output("consume -t orders -n 1 --format %n:%k=%v"),
@@ -58,7 +61,7 @@ Deno.test("consume decodes keys and values with a registry", async (t) => {
         value: pen,
         value_schema_id: valueSchema.id,
       });
-      assert.match(lines[2].value_schema_error, /99/);
+      assert.match(lines[2].value_schema_error, /schema 2/);
     },
   );
 
@@ -321,7 +324,6 @@ Deno.test("produce encodes JSON with a registered schema", async (t) => {
       { value: frame(shop.id, [2, 2, 0x0a, 1, 0x78]) },
       { value: frame(valueSchema.id, [2]) },
       { value: Uint8Array.of(0xff) },
-      { key: "plain", value: pen },
       { key: key("anna"), tombstone: true },
       {
         key: Uint8Array.from(avroString("ben")),
@@ -455,24 +457,29 @@ Deno.test("get finds a key under any version of its schema", async () => {
   await fixture.cluster.client.topic("users").produce([
     { key: key("eve"), value: order(5, "map") },
   ]);
-  const deletion = await fixture.run("produce -t users -k eve --tombstone");
-  assert.equal(deletion.code, 0);
-  assert.match(deletion.err, /only a key .* version 2 .*users-key:1/);
-  assert.match(
-    await fixture.failure("get -t users eve"),
-    /older record[^]*was deleted/,
-  );
-  const older = await fixture.run(
-    "produce -t users -k eve --tombstone --key-schema users-key:1",
-  );
-  assert.doesNotMatch(older.err, /only a key/);
-  assert.doesNotMatch(await fixture.failure("get -t users eve"), /older/);
+  const withoutSchema = '{"key":"eve","tombstone":true}\n';
+  await fixture.failure("produce -t users --json-input", [], withoutSchema);
+  assert.equal(await get("eve"), `${orderJson(5, "map")}\n`);
+  await fixture.output("produce -t users -k eve --tombstone");
+  await assert.rejects(fixture.cluster.client.topic("users").get(key("eve")), {
+    code: "not_found",
+  });
   const claim = (name: string) =>
     `{"appends":[{"topic":"users","expectKeys":[{"key":"${name}","absent":true}],"records":[{"key":"${name}","json":${
       orderJson(4, "hat")
     }}]}]}`;
   await fixture.output("transact", [], claim("dora"));
   await fixture.failure("transact", [], claim("dora"));
+  // Only the older version has this key, also after its deletion.
+  fixture.registry.softDelete(keySchema);
+  await fixture.failure("transact", [], claim("anna"));
+  assert.equal(await get("anna"), `${orderJson(1, "pen")}\n`);
+  await fixture.output(
+    "transact",
+    [],
+    '{"appends":[{"topic":"users","records":[{"key":"anna","tombstone":true}]}]}',
+  );
+  await fixture.output("transact", [], claim("anna"));
   assert.equal(await get("dora"), `${orderJson(4, "hat")}\n`);
 });
 
@@ -500,7 +507,7 @@ Deno.test("a registry's login comes from a file or the URL, and is never printed
   await run("config context show team --json", 0);
   await run("config context list --json", 0);
   await run("config show consume --context team", 0);
-  await run(`consume --schema-registry ${url} --schema-registry none`, 0);
+  await run(`consume --schema-registry ${url} --schema-registry none`, 2);
   await run(`consume --schema-registry ${url}?x`, 2);
   await run("consume --schema-registry anna:s3cret@127.0.0.1", 2);
   await run("consume --schema-registry http://127.0.0.1:1/s3cret@127.0.0.1", 2);
@@ -539,7 +546,7 @@ Deno.test("consume --key and get say why a key could not be compared", async () 
   for (const format of ["", " --json", " --raw"]) {
     const { out, err } = await fixture.run(`consume -t lost -k anna${format}`);
     assert.equal(out, "");
-    assert.match(err, /the key at offset 0 .*is not decoded: .*schema 99/);
+    assert.match(err, /the key at offset 0.*schema 99/);
   }
   assert.match(
     await fixture.failure("get -t lost anna"),

@@ -97,6 +97,12 @@ class SchemaParser {
       const name = this.#resolveName(escapeName(schema), options.namespace);
       return name === schema ? undefined : avsc.Type.forSchema(name, options);
     }
+    if (Array.isArray(schema) && schema.length === 0) {
+      // avsc rejects the empty union, which has no value.
+      const placeholder = avsc.Type.forSchema(["null"], options);
+      this.#converted.set(placeholder, { kind: "union", branches: [] });
+      return placeholder;
+    }
     if (typeof schema !== "object" || Array.isArray(schema)) return undefined;
     if (this.#prepared.has(schema)) return undefined;
     const definition = schema as Definition;
@@ -255,11 +261,14 @@ function toPlain(value: JsonValue): unknown {
  */
 function prepareDefinition(definition: Definition): object {
   const { name, namespace, fields, symbols } = definition;
+  const isPrimitiveName = PRIMITIVE_TYPE.test(String(name));
   const omitted = { default: undefined, aliases: undefined };
   return {
     ...definition,
     ...omitted,
-    name: escapeName(name),
+    name: escapeName(
+      isPrimitiveName && namespace ? `${namespace}.${name}` : name,
+    ),
     // A full name overrides the namespace.
     namespace: String(name).includes(".") ? undefined : escapeName(namespace),
     symbols: Array.isArray(symbols) ? symbols.map(escapeName) : symbols,
@@ -277,13 +286,16 @@ function prepareDefinition(definition: Definition): object {
 
 /**
  * Encodes the parts of a name that registries accept and avsc does not: those with other
- * characters, such as "shop-eu", and the properties of every object, such as "valueOf".
+ * characters, such as "shop-eu", the properties of every object, such as "valueOf", and
+ * the names of primitive types within a namespace, as in "shop.int".
  */
 function escapeName<Name>(name: Name): Name | string {
   if (typeof name !== "string") return name;
-  return name.replace(/[^.]+/g, (part) => {
+  return name.replace(/[^.]+/g, (part, position) => {
     const isAccepted = /^[A-Za-z_]\w*$/.test(part) &&
-      !(part in Object.prototype);
+      !(part in Object.prototype) &&
+      !(position > 0 && position + part.length === name.length &&
+        PRIMITIVE_TYPE.test(part));
     return isAccepted ? part : `__hex_${encodeShortText(part).toHex()}__`;
   });
 }

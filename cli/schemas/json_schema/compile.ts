@@ -1,6 +1,9 @@
 /**
  * Compiles JSON Schemas with @cfworker/json-schema, which interprets a schema and never
  * fetches one. A payload is JSON text, and keeps the text of its numbers.
+ *
+ * If the validator cannot evaluate a schema for a value, the value decodes unchecked, so
+ * that no record of another writer is hidden, but it cannot be encoded.
  */
 import {
   MaxEvaluationsError,
@@ -9,11 +12,7 @@ import {
   Validator,
 } from "@cfworker/json-schema";
 import { EMPTY_BYTES, encodeShortText } from "../../../core/bytes/bytes.ts";
-import {
-  getErrorMessage,
-  isProglogError,
-  ProglogError,
-} from "../../../core/errors.ts";
+import { getErrorMessage, ProglogError } from "../../../core/errors.ts";
 import {
   describeJson,
   fieldError,
@@ -53,7 +52,7 @@ export function compileJsonSchema(source: SchemaSource): CompiledSchema {
   const bounds = collectLargeIntegers(documents.map(({ schema }) => schema));
   const create = (substitutes: Substitutes) =>
     createValidator(documents, { patterns, timeout, substitutes });
-  const usualValidator = create(NO_SUBSTITUTES);
+  const getUsualValidator = remember(() => create(NO_SUBSTITUTES));
   const check = (input: string, direction: "decode" | "encode"): string => {
     const value = parseExactJson(input);
     const json = printExactJson(value);
@@ -63,18 +62,19 @@ export function compileJsonSchema(source: SchemaSource): CompiledSchema {
       : findSubstitutes(integers.union(bounds));
     const isSchemaChanged = substitutes.size > 0 &&
       !bounds.isDisjointFrom(substitutes);
-    const validator = isSchemaChanged ? create(substitutes) : usualValidator;
     const instance = timeout.toPlain(value, substitutes);
-    patterns.startValue();
-    timeout.restart();
     let errors: OutputUnit[];
     try {
+      timeout.clear();
+      const validator = isSchemaChanged
+        ? create(substitutes)
+        : getUsualValidator();
+      patterns.startValue();
+      timeout.restart();
       errors = validator.validate(instance).errors;
       if (integers.size > 0) checkMultiples(errors, value);
     } catch (error) {
-      // A rule that cannot be checked must not hide the records that others wrote.
-      const isUnchecked = isProglogError(error, "unavailable");
-      if (isUnchecked && direction === "decode") return json;
+      if (direction === "decode") return json;
       throw validatorError(error);
     }
     if (errors.length === 0) return json;
@@ -87,6 +87,18 @@ export function compileJsonSchema(source: SchemaSource): CompiledSchema {
       encode: (json) => encodeShortText(check(json, "encode")),
     }),
   };
+}
+
+/** Runs `create`, and returns a function that repeats its result or its error. */
+function remember<T>(create: () => T): () => T {
+  try {
+    const result = create();
+    return () => result;
+  } catch (error) {
+    return () => {
+      throw error;
+    };
+  }
 }
 
 function readValidDocuments(source: SchemaSource) {
@@ -107,23 +119,19 @@ function createValidator(
 ): Validator {
   const toPlain = (schema: JsonValue) =>
     timeout.toPlain(schema, substitutes) as Schema;
-  try {
-    const validator = new Validator(toPlain(root.schema), {
-      // Confluent's registry assumes this draft.
-      defaultDraft: "7",
-      formatAssertions: false,
-      maxErrors: ERRORS_MAX,
-      maxEvaluations: EVALUATIONS_MAX,
-      regExp: (pattern) => ({ test: (text) => patterns.test(pattern, text) }),
-      retrievalURI: root.uri,
-    });
-    for (const { schema, uri } of references) {
-      validator.addSchema(toPlain(schema), { retrievalURI: uri });
-    }
-    return validator;
-  } catch (error) {
-    throw validatorError(error);
+  const validator = new Validator(toPlain(root.schema), {
+    // Confluent's registry assumes this draft.
+    defaultDraft: "7",
+    formatAssertions: false,
+    maxErrors: ERRORS_MAX,
+    maxEvaluations: EVALUATIONS_MAX,
+    regExp: (pattern) => ({ test: (text) => patterns.test(pattern, text) }),
+    retrievalURI: root.uri,
+  });
+  for (const { schema, uri } of references) {
+    validator.addSchema(toPlain(schema), { retrievalURI: uri });
   }
+  return validator;
 }
 
 /** Throws `unavailable` if `multipleOf` has rejected an integer that it saw rounded. */

@@ -17,6 +17,22 @@ const STEPS_MAX = 50_000_000;
 /** The characters of `\s` in ECMAScript. In RE2, it has only those of ASCII. */
 const SPACES = String.raw`\t-\r\p{Zs}\x{2028}\x{2029}\x{feff}`;
 
+/** The Unicode categories by their long names, which RE2 lacks. */
+const CATEGORIES: ReadonlyMap<string, string> = new Map(Object.entries({
+  Letter: "L",
+  Lowercase_Letter: "Ll",
+  Uppercase_Letter: "Lu",
+  Mark: "M",
+  Number: "N",
+  Decimal_Number: "Nd",
+  digit: "Nd",
+  Punctuation: "P",
+  Symbol: "S",
+  Separator: "Z",
+  Space_Separator: "Zs",
+  Control: "Cc",
+}));
+
 /** The patterns of one schema, each compiled on its first use. */
 export class Patterns {
   /** The compiled patterns, or undefined for those that cannot be checked. */
@@ -68,7 +84,12 @@ export class Patterns {
 
 /** Rewrites the parts of an ECMAScript pattern that have another meaning in RE2. */
 function translate(pattern: string): string {
-  const withClasses = pattern.replace(
+  const withCategories = pattern.replace(
+    /\\([pP])\{(\w+)\}|\\./gs,
+    (token, letter, name) =>
+      CATEGORIES.has(name) ? `\\${letter}{${CATEGORIES.get(name)}}` : token,
+  );
+  const withClasses = withCategories.replace(
     /\[(?:\\.|[^\\\]])*\]|\\.|\./gs,
     (token) => {
       if (token === ".") return String.raw`[^\n\r\x{2028}\x{2029}]`;

@@ -20,7 +20,7 @@ import { checkSize, parseFile, toJsonName } from "./parse.ts";
 const NAME_LENGTH_MAX = 1_000;
 const FIELD_NUMBER_MAX = 2 ** 29 - 1;
 
-/** A schema's own file, and the types of all of its files. */
+/** The file whose messages the records of a schema have, and the types of all of its files. */
 export interface LinkedSchema {
   readonly file: FileDescriptorProto;
   readonly registry: FileRegistry;
@@ -35,10 +35,12 @@ export function linkSchema(source: SchemaSource): LinkedSchema {
     checkSize([source, ...source.references].map(({ text }) => text));
     const linker = new Linker(source);
     const file = parseFile(source.text);
+    const wrappedPath = findWrappedPath(file);
     // A descriptor may have the name of a file that it imports.
     linker.add(file, "");
     const set = create(FileDescriptorSetSchema, { file: linker.files });
-    return { file, registry: createFileRegistry(set) };
+    const wrapped = linker.files.find(({ name }) => name === wrappedPath);
+    return { file: wrapped ?? file, registry: createFileRegistry(set) };
   } catch (cause) {
     if (!(cause instanceof Error)) throw cause;
     throw new ProglogError(
@@ -47,6 +49,14 @@ export function linkSchema(source: SchemaSource): LinkedSchema {
       { cause },
     );
   }
+}
+
+/** Returns the only public import of a file without types. The file stands for that import. */
+function findWrappedPath(file: FileDescriptorProto): string | undefined {
+  const { messageType, enumType, dependency, publicDependency } = file;
+  const isWrapper = messageType.length + enumType.length === 0 &&
+    publicDependency.length === 1;
+  return isWrapper ? dependency[publicDependency[0]!] : undefined;
 }
 
 /** Collects files in dependency order, and resolves the type names of their fields. */
@@ -66,6 +76,7 @@ class Linker {
     file.name = path;
     // Services and extensions do not affect records, and may use types of missing files.
     file.dependency = [];
+    file.publicDependency = [];
     file.service = [];
     file.extension = [];
     checkLength(file.package);

@@ -76,9 +76,13 @@ export function parseFile(text: string): FileDescriptorProto {
   const messages = selectMessages(scope);
   const enums = selectEnums(scope);
   const first = messages[0] ?? enums[0];
+  const dependency = [...parsed.imports ?? [], ...parsed.weakImports ?? []];
   return fromJson(FileDescriptorProtoSchema, {
     package: parsed.package ?? "",
-    dependency: [...parsed.imports ?? [], ...parsed.weakImports ?? []],
+    dependency,
+    publicDependency: listPublicImports(text).map((path) =>
+      dependency.indexOf(path)
+    ),
     ...describeEdition(first?.toJSON().edition ?? "proto3"),
     messageType: messages.map(describeMessage),
     enumType: enums.map(describeEnum),
@@ -88,6 +92,22 @@ export function parseFile(text: string): FileDescriptorProto {
 /** Converts a field's name to lowerCamelCase, as protoc does for JSON. */
 export function toJsonName(name: string): string {
   return name.replace(/_+(.?)/g, (_, next: string) => next.toUpperCase());
+}
+
+/** Returns the paths of the public imports, which the parser mixes with the others. */
+function listPublicImports(text: string): string[] {
+  const tokens = protobuf.tokenize(text, false);
+  const paths: string[] = [];
+  let [keyword, modifier] = ["", ""];
+  for (let token = tokens.next(); token !== null; token = tokens.next()) {
+    if (token === '"' || token === "'") {
+      const content = tokens.next() ?? "";
+      tokens.next();
+      if (keyword === "import" && modifier === "public") paths.push(content);
+    }
+    [keyword, modifier] = [modifier, token];
+  }
+  return paths;
 }
 
 function selectMessages(scope: protobuf.NamespaceBase): protobuf.Type[] {

@@ -365,7 +365,6 @@ Deno.test("compileAvro() refuses invalid schemas", () => {
     "Missing",
     null,
     1,
-    [],
     [["int"]],
     { type: "record" },
     array(undefined),
@@ -565,5 +564,28 @@ Deno.test("compileAvro() decodes arbitrary bytes, or refuses them", async () => 
       }
       assert.equal(decode(encode(json)), json);
     }),
+  );
+});
+
+Deno.test("compileAvro() accepts a primitive's name in a namespace, and the empty union", () => {
+  const fields = [
+    { name: "a", type: { type: "enum", name: "ns.int", symbols: ["A"] } },
+    {
+      name: "b",
+      type: { type: "enum", name: "long", namespace: "ns", symbols: ["B"] },
+    },
+    { name: "c", type: ["ns.int", "ns.long", "long"] },
+    { name: "d", type: { type: "array", items: [] } },
+  ];
+  const text = JSON.stringify({ type: "record", name: "ns.R", fields });
+  const schema = compileAvro({ text, references: [] });
+  const json = '{"a":"A","b":"B","c":{"ns.long":"B"},"d":[]}';
+  assert.equal(schema.decode(Uint8Array.of(0, 0, 2, 0, 0)).json, json);
+  assert.equal(schema.createEncoder().encode(json).toHex(), "0000020000");
+  const error = { code: "invalid_argument" };
+  assert.throws(() => schema.decode(Uint8Array.of(0, 0, 2, 0, 2, 0, 0)), error);
+  assert.throws(
+    () => schema.createEncoder().encode(json.replace("[]", "[null]")),
+    error,
   );
 });

@@ -171,6 +171,8 @@ Deno.test("compileJsonSchema() matches patterns as ECMAScript does", () => {
     "^[.[]$",
     String.raw`^\u00e9$`,
     String.raw`^\p{L}+$`,
+    String.raw`^\p{Letter}+$`,
+    String.raw`^[\P{Letter}]+$`,
     "b",
     "^(?<name>a|b)$",
     String.raw`^a\/b$`,
@@ -228,7 +230,7 @@ Deno.test("compileJsonSchema() bounds the work for a value", () => {
   }
   assert.throws(
     () => compile({ $ref: "#/definitions/d60", definitions }).encode("1"),
-    /takes more than \d+ steps/,
+    /cannot be checked within|takes more than \d+ steps/,
   );
   const items = JSON.stringify(
     Array.from({ length: 100_000 }, (_, id) => ({ id })),
@@ -274,4 +276,36 @@ Deno.test("compileJsonSchema() compares integers beyond 2^53 exactly", () => {
   const { decode, encode } = compile({ multipleOf: 3 });
   assert.equal(decode("9007199254740993"), "9007199254740993");
   assert.throws(() => encode("9007199254740993"), /cannot be checked/);
+});
+
+Deno.test("compileJsonSchema() decodes, but does not encode, with a schema that it cannot evaluate", () => {
+  const $schema = "http://json-schema.org/draft-07/schema#";
+  const newer = { $schema: "https://json-schema.org/draft/2020-12/schema" };
+  const schemas = [
+    compile({ $ref: $schema }),
+    compile({ $schema, allOf: [{ $ref: "newer.json" }] }, {
+      "newer.json": newer,
+    }),
+    compile({ $ref: "#" }),
+  ];
+  for (const { decode, encode } of schemas) {
+    assert.equal(decode("{ }"), "{}");
+    assert.throws(() => decode("{"), /invalid JSON/);
+    assert.throws(() => encode("{}"), { code: "invalid_argument" });
+  }
+});
+
+Deno.test("compileJsonSchema() checks its timeout while it follows references", () => {
+  const { encode } = compile({
+    allOf: [{ $ref: "#/definitions/a" }],
+    definitions: { a: true },
+  });
+  let nowMs = 0;
+  // Each reading of this clock takes longer than the timeout.
+  performance.now = () => nowMs += 2_000;
+  try {
+    assert.throws(() => encode("1"), /cannot be checked within/);
+  } finally {
+    Reflect.deleteProperty(performance, "now");
+  }
 });

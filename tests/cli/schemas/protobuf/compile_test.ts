@@ -268,3 +268,24 @@ Deno.test("compileProtobuf() refuses deep and large schemas with little work", (
   ) assertRefused(() => compile(PROTO3 + text), reason);
   assert.ok(threadCpuMs() - startMs < 5_000);
 });
+
+Deno.test("compileProtobuf() takes a file with only a public import for the imported file", () => {
+  const order =
+    `${PROTO3} package shop; message Order { int32 id = 1; } message Refund {}`;
+  const references = { "order.proto": order };
+  const descriptor = create(FileDescriptorProtoSchema, {
+    dependency: ["order.proto"],
+    publicDependency: [0],
+  });
+  const wrappers = [
+    `${PROTO3} import "confluent/meta.proto"; import public "order.proto";`,
+    toBinary(FileDescriptorProtoSchema, descriptor).toBase64(),
+  ];
+  for (const text of wrappers) {
+    const schema = compile(text, references);
+    assertConverts(schema, '{"id":7}', "0807");
+    assert.equal(schema.createEncoder("Refund").indexes.toHex(), "0202");
+  }
+  const plain = compile(`${PROTO3} import "order.proto";`, references);
+  assertRefused(() => plain.createEncoder(), /no message/);
+});

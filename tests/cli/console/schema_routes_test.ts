@@ -3,8 +3,11 @@ import assert from "node:assert/strict";
 import { createSchemaRoutes } from "../../../cli/console/schema_routes.ts";
 import { createFilter } from "../../../cli/console/ui/row_filter.ts";
 import { Row } from "../../../cli/console/ui/rows.ts";
+import { openSchemas } from "../../../cli/schemas/schemas.ts";
 import type { Schemas } from "../../../cli/schemas/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { frame } from "../../support/fake_registry.ts";
+import { avroString, Fixture, orderJson } from "../support/schema_fixture.ts";
 
 const FIELD = { role: "value", bytes: "AAAAAAEC", headers: [] };
 
@@ -96,4 +99,50 @@ Deno.test("a decoded Row is searched and exported as exact JSON, and keeps its b
     value: json,
     value_schema_id: 1,
   });
+});
+
+Deno.test("the schema routes cover old key versions, obey rules, and notice a lost subject", async () => {
+  await using fixture = await Fixture.start();
+  const { registry, cluster: { client } } = fixture;
+  const { key, order } = await fixture.createOrders("orders");
+  await client.produce({ value: order(1, "pen") }, { log: "orders" });
+  const schemas = openSchemas({ url: registry.url, timeoutMs: 30_000 });
+  using cleanup = new DisposableStack();
+  cleanup.defer(schemas.close);
+  const post = (name: string, body: object) =>
+    createSchemaRoutes(schemas).get(`/schemas/${name}`)!({
+      topic: "orders",
+      ...body,
+    }, client);
+  const schema = { version: 2 };
+
+  const { id } = registry.register("orders-key", { type: "string" });
+  assert.deepEqual(
+    await post("encode", {
+      role: "key",
+      json: "anna",
+      schema,
+      isTombstone: true,
+    }),
+    {
+      bytes: frame(id, avroString("anna")).toBase64(),
+      otherKeys: [key("anna").toBase64()],
+    },
+  );
+
+  const ruleSet = {
+    domainRules: [{ name: "protect", type: "ENCRYPT", mode: "WRITEREAD" }],
+  };
+  registry.register("orders-value", {}, { format: "JSON", ruleSet });
+  await assert.rejects(
+    post("encode", { role: "value", json: orderJson(1, "pen"), schema }),
+    { details: { kind: "schema_refusal" } },
+  );
+
+  registry.loseData();
+  assert.match(
+    (await post("subject", { role: "value" })).objection,
+    /have a schema/,
+  );
+  assert.equal((await post("subject", { role: "key" })).objection, undefined);
 });

@@ -55,6 +55,7 @@ export type ErrorKind =
   | "erasure_blocked"
   | "exec"
   | "exec_output"
+  | "expired_result"
   | "feature_label"
   | "feature_pin_flag"
   | "feature_pin_range"

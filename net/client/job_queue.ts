@@ -246,7 +246,8 @@ export class JobQueue<Data = unknown, Result = unknown> {
   async get(id: JobId): Promise<JobStatus<Data, Result> | undefined> {
     checkArgumentCount("queue.get()", arguments, ["id"]);
     const checked = jobId(id, "id");
-    return await this.#whenOpen(() => this.#lookUp(checked)).catch(
+    return await this.#whenOpen(() => this.#lookUp(checked)).then(
+      (job) => toStatus<Data, Result>(checked, job),
       (error) => {
         if (!isUnknownJob(error)) throw error;
         return undefined;
@@ -258,7 +259,8 @@ export class JobQueue<Data = unknown, Result = unknown> {
    * Waits until a job is done, also through outages, and returns its result.
    *
    * @throws {ProglogError} `conflict` if the job is dead or canceled, as `details.state`
-   *   reports, or `not_found` if it is unknown. After an abort, the reason of the signal.
+   *   reports, or `not_found` if it is unknown or its result has expired. After an
+   *   abort, the reason of the signal.
    */
   async waitFor(
     id: JobId,
@@ -280,9 +282,16 @@ export class JobQueue<Data = unknown, Result = unknown> {
     const poll = () => retryDuringOutage(lookUp, policy);
     for (;;) {
       signal.throwIfAborted();
-      const job = await abandonOnAbort(this.#whenOpen(poll), signal);
-      if (job?.state === "done") return job.result as Result;
-      if (job?.state !== "dead" && job?.state !== "canceled") continue;
+      const info = await abandonOnAbort(this.#whenOpen(poll), signal);
+      if (info === undefined) continue;
+      const job = toStatus<Data, Result>(checked, info);
+      if (job.state === "done") {
+        // The time of a result outlives the result, for as long as the ID is known.
+        const isExpired = info.finishedMs !== undefined && !info.result;
+        if (isExpired) throw expiredResultError(checked);
+        return job.result as Result;
+      }
+      if (job.state !== "dead" && job.state !== "canceled") continue;
       const reason = job.error ? `: ${job.error}` : "";
       throw new ProglogError(
         "conflict",
@@ -550,25 +559,40 @@ export class JobQueue<Data = unknown, Result = unknown> {
     return { log: this.#topic, queue: this.#queue, ids: [jobId(id, "id")] };
   }
 
-  async #lookUp(
+  #lookUp(
     id: string,
     wait: Pick<JobIdLookup, "waitMs" | "isResumed"> = {},
-  ): Promise<JobStatus<Data, Result>> {
+  ): Promise<JobInfo> {
     const lookup = { log: this.#topic, queue: this.#queue, id, ...wait };
-    const job = await this.#queues.job(lookup);
-    const state = toState(job);
-    return {
-      id,
-      state,
-      attempts: job.attempts +
-        (state === "running" || state === "done" ? 1 : 0),
-      error: job.reason,
-      stack: job.stack,
-      result: decodeResult(job.result) as Result | undefined,
-      data: tryDecode(job.record?.value) as Data | undefined,
-      ...(job.dueMs !== undefined && { dueMs: job.dueMs }),
-    };
+    return this.#queues.job(lookup);
   }
+}
+
+function toStatus<Data, Result>(
+  id: string,
+  job: JobInfo,
+): JobStatus<Data, Result> {
+  const state = toState(job);
+  return {
+    id,
+    state,
+    attempts: job.attempts + (state === "running" || state === "done" ? 1 : 0),
+    error: job.reason,
+    stack: job.stack,
+    result: decodeResult(job.result) as Result | undefined,
+    data: tryDecode(job.record?.value) as Data | undefined,
+    ...(job.dueMs !== undefined && { dueMs: job.dueMs }),
+  };
+}
+
+function expiredResultError(id: string): ProglogError {
+  return new ProglogError(
+    "not_found",
+    `Job ${
+      quoteName(id)
+    } is done, but its result has expired: raise the queue's resultTtlMs to keep results longer`,
+    { details: { kind: "expired_result", state: "done" } },
+  );
 }
 
 function isUnknownJob(error: unknown): boolean {

@@ -192,7 +192,7 @@ Deno.test("a retry that loses a race does not call the job finished", async () =
   );
 });
 
-Deno.test("the error of a job that has succeeded expires with its result", async () => {
+Deno.test("the error of a job that has succeeded expires with its result, and waitFor() then rejects", async () => {
   const { world, client, settle } = await start();
   const queue = client.queue("mail", { resultTtlMs: 5_000, retryMs: 1 });
   const worker = queue.work(({ attempt }) => {
@@ -211,6 +211,10 @@ Deno.test("the error of a job that has succeeded expires with its result", async
   await runFor(world, 10_000);
   await settle(client.produce("advances the ledger's clock"));
   assert.deepEqual(await read(), [undefined, false]);
+  await assert.rejects(settle(queue.waitFor("a")), {
+    code: "not_found",
+    details: { kind: "expired_result", state: "done" },
+  });
 });
 
 Deno.test("retry() rejects a dead job whose letter was discarded", async () => {

@@ -8,6 +8,8 @@
  * 1. `#unacknowledged` holds the requests without a response, in sequence
  *    order.
  * 2. Responses arrive in the same order, so each belongs to the first of them.
+ * 3. A stream has the stamp of the client's fence. A delayed request is a duplicate
+ *    unless the producer has given up on it, so only that raises the epoch.
  */
 import { deferred } from "../../core/timing/deferred.ts";
 import {
@@ -37,6 +39,7 @@ import { readSendOptions, type RecordOptions } from "./record_options.ts";
 import { type BatchInput, encodeBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
+import type { Stamp, WriteFence } from "./write_fence.ts";
 import { toRetriableIfTokenChanged } from "./connections.ts";
 import { checkArgumentCount } from "./arguments.ts";
 
@@ -96,6 +99,7 @@ function checkProducerId(value: unknown, name: string): bigint {
  */
 export interface ProducerOptions extends RetryEnvironment {
   readonly pool: ConnectionPool;
+  readonly fence: WriteFence;
   /** The name of the log; empty for the default log. */
   readonly log: string;
   /** The producer's identity. If undefined, a random ID is used. */
@@ -138,6 +142,8 @@ export class Producer {
   #unacknowledged: PendingRequest[] = [];
   #inFlightBytes = 0;
   #call: BidiCall | undefined;
+  /** The stamp of the latest stream. */
+  #stamp: Stamp | undefined;
   #runPromise: Promise<void> | undefined;
   /** The error with which the producer has failed permanently, if any. */
   #fatalError: ProglogError | undefined;
@@ -224,6 +230,7 @@ export class Producer {
       );
     }
     const message = this.#encodeNext(records);
+    this.#endStreamIfSuperseded();
     return new Promise((resolve, reject) => {
       const startTimeMs = this.#options.clock.monotonicMs();
       const isHeld = this.#isIsolating && this.#unacknowledged.length > 0;
@@ -243,6 +250,15 @@ export class Producer {
       if (!isHeld) this.#trySend(message);
       this.#runPromise ??= this.#run();
     });
+  }
+
+  /** Reconnects if the client has given up on a write, which the next batch must fence. */
+  #endStreamIfSuperseded(): void {
+    const call = this.#call;
+    if (call === undefined) return;
+    if (!this.#options.fence.isSuperseded(this.#stamp!)) return;
+    this.#call = undefined;
+    call.responses.return?.();
   }
 
   #encodeNext(records: Uint8Array): Uint8Array {
@@ -381,12 +397,14 @@ export class Producer {
    * Runs one stream: resends the unacknowledged requests, then reads responses.
    */
   async #runStream(onResponse: () => void): Promise<void> {
-    const { pool } = this.#options;
+    const { pool, fence } = this.#options;
     const route = await pool.route("write");
     // The producer may have finished while connecting, and nothing would close
     // a new call.
     if (this.#isFinished()) return;
-    const call = route.client.bidi(PRODUCE_STREAM_PATH);
+    this.#stamp = fence.stamp(pool.term);
+    const sharedHeader = this.#stamp.header;
+    const call = route.client.bidi(PRODUCE_STREAM_PATH, { sharedHeader });
     const { token } = route.client;
     this.#call = call;
     this.#address = route.address;
@@ -404,6 +422,7 @@ export class Producer {
     } catch (error) {
       pool.reportFailure(route, asProglogError(error));
       this.#markPossiblyAppended(error);
+      this.#recordRefusal(asProglogError(error));
       throw toRetriableIfTokenChanged(asProglogError(error), {
         ...route,
         token,
@@ -421,6 +440,15 @@ export class Producer {
     );
     this.#markPossiblyAppended(streamEndedError);
     throw streamEndedError;
+  }
+
+  /** Takes note if the leader has refused the stamp of a stream, and so all its requests. */
+  #recordRefusal(failure: ProglogError): void {
+    const isRefused = this.#options.fence.recordRefusal(failure);
+    if (!isRefused || outcomeOf(failure) === "unknown") return;
+    for (const request of this.#unacknowledged) {
+      request.sentCount = Math.max(0, request.sentCount - 1);
+    }
   }
 
   /**
@@ -534,6 +562,7 @@ export class Producer {
     for (const request of this.#unacknowledged) {
       const mayBeAppended = request.mayBeAppended ||
         (isUnresolved && request.sentCount > 0);
+      if (mayBeAppended) this.#options.fence.supersede(this.#stamp!);
       request.reject(
         withOutcome(failure, mayBeAppended ? "unknown" : "not_done"),
       );

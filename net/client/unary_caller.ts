@@ -6,7 +6,7 @@ import { isUnresponsiveError, type Route } from "./connections.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
 import { awaitWithHealthChecks, type ConnectionPool } from "./routing.ts";
 import { type CallPolicy, type UnaryCall, unresponsiveError } from "./unary.ts";
-import { isFencedMethod, WriteFence } from "./write_fence.ts";
+import { isFencedMethod, type WriteFence } from "./write_fence.ts";
 import { FEATURE_LEVEL_MAX } from "../../core/call_headers.ts";
 import { Metadata } from "../protocol/grpc/metadata.ts";
 import { watchLevelRaise } from "../rpc/level_raise.ts";
@@ -48,10 +48,10 @@ export class UnaryCaller {
     | { readonly level: number; readonly reply: Promise<void> }
     | undefined;
 
-  constructor(env: CallerEnvironment, pool: ConnectionPool) {
+  constructor(env: CallerEnvironment, pool: ConnectionPool, fence: WriteFence) {
     this.#env = env;
     this.#pool = pool;
-    this.#fence = new WriteFence(env.random);
+    this.#fence = fence;
   }
 
   /**

@@ -26,12 +26,18 @@ export function isFencedMethod(path: string): boolean {
   return !READ_PATTERN.test(path) && !MAINTENANCE_PATTERN.test(path);
 }
 
-/** The stamp of an attempt. */
+/**
+ * The stamp of an attempt.
+ * @internal
+ */
 export interface Stamp extends FencePosition {
   readonly header: readonly [name: string, value: string];
 }
 
-/** The fence of one client. */
+/**
+ * The fence of one client.
+ * @internal
+ */
 export class WriteFence {
   readonly #random: Random;
   #clientId: string | undefined;
@@ -62,17 +68,32 @@ export class WriteFence {
    * stamp, so that the write can be sent again at once.
    */
   recordFailure(sent: Stamp, failure: ProglogError): boolean {
-    const current = this.#stamp!;
+    const isRefused = this.recordRefusal(failure);
+    if (outcomeOf(failure) !== "unknown") {
+      return isRefused && this.#stamp!.header[1] !== sent.header[1];
+    }
+    this.supersede(sent);
+    return false;
+  }
+
+  /** Adopts the position that the leader requires, and reports whether `failure` names one. */
+  recordRefusal(failure: ProglogError): boolean {
     const required = findRequiredPosition(failure);
-    const mayBeDelayed = outcomeOf(failure) === "unknown";
-    if (required === undefined && !mayBeDelayed) return false;
-    const epoch = Math.max(
-      current.epoch,
-      required?.epoch ?? 0,
-      mayBeDelayed ? sent.epoch + 1 : 0,
-    );
-    const { header } = this.#move({ ...required ?? current, epoch });
-    return !mayBeDelayed && header[1] !== sent.header[1];
+    if (required === undefined) return false;
+    const epoch = Math.max(this.#stamp!.epoch, required.epoch);
+    this.#move({ ...required, epoch });
+    return true;
+  }
+
+  /** Makes all later writes fence those with the stamp `sent`. */
+  supersede(sent: Stamp): void {
+    if (this.isSuperseded(sent)) return;
+    this.#move({ ...this.#stamp!, epoch: sent.epoch + 1 });
+  }
+
+  /** Reports whether the epoch has risen since a stamp was issued. */
+  isSuperseded(sent: Stamp): boolean {
+    return this.#stamp!.epoch > sent.epoch;
   }
 
   #move({ epoch, term, generation }: FencePosition): Stamp {

@@ -16,6 +16,7 @@ import { REQUEST_OVERHEAD_BYTES } from "../../../core/limits.ts";
 import { leaderRequestError, toCallerError } from "../../../core/outcomes.ts";
 import { releaseBytes } from "../../../core/bytes/releasable_bytes.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
+import { findRequiredPosition } from "../../rpc/write_fence.ts";
 import type { Forwarder, LeaderTask } from "../requests/forward.ts";
 import type {
   ForwardedCall,
@@ -406,6 +407,8 @@ function finalError(
   if (mayBeApplied || outcome === "unknown") {
     const cause = rejection ?? error;
     if (cause.outcome === "unknown") return cause;
+    // The client sends the request again with a new stamp.
+    if (findRequiredPosition(cause)) return withOutcome(cause, "unknown");
     return toCallerError(leaderRequestError(cause), isRepeatable);
   }
   return rejection ?? withOutcome(error, "not_done");

@@ -7,6 +7,8 @@ import { isProglogError } from "../../../core/errors.ts";
 import { STREAM_IN_FLIGHT_BYTES_MAX } from "../../../core/limits.ts";
 import { withChildSpan } from "../../../core/trace.ts";
 import { checkCredential } from "../access/guard.ts";
+import type { FenceStamp } from "../../rpc/write_fence.ts";
+import { readStamp } from "../requests/write_fences.ts";
 import type { Node } from "../node.ts";
 import type {
   Call,
@@ -15,7 +17,7 @@ import type {
   RequestStream,
   Sink,
 } from "../types.ts";
-import { authorizeProduce } from "./produce.ts";
+import { authorizeProduce, type ProduceTask } from "./produce.ts";
 import { batchableRecords, ProduceBatch } from "./produce_batch.ts";
 import { ProducePipeline } from "./produce_pipeline.ts";
 
@@ -38,7 +40,10 @@ export async function produceStream(
   { requests, sink }: ProduceChannel,
 ): Promise<void> {
   // A stream is ordered across logs, so all its requests go to the same leader.
-  const { forwarder, accessWatcher } = node.raftGroup;
+  const { forwarder, accessWatcher, writeFences } = node.raftGroup;
+  const stamp = readStamp(call);
+  // No request then waits for a write of a lower epoch, and could lose its place.
+  if (stamp !== undefined) await writeFences.waitForTurn(call, stamp);
   const bytesMax = STREAM_IN_FLIGHT_BYTES_MAX;
   const pipeline = new ProducePipeline(forwarder, call, { sink, bytesMax });
   const reader = new RequestReader(node, call, pipeline);
@@ -62,6 +67,7 @@ class RequestReader {
   readonly #node: Node;
   readonly #call: Call;
   readonly #pipeline: ProducePipeline;
+  readonly #stamp: FenceStamp | undefined;
   #batch: ProduceBatch | undefined;
   #count = 0;
 
@@ -69,6 +75,7 @@ class RequestReader {
     this.#node = node;
     this.#call = call;
     this.#pipeline = pipeline;
+    this.#stamp = readStamp(call);
   }
 
   /** Resolves when every request has its response. */
@@ -101,7 +108,8 @@ class RequestReader {
       this.#flush();
       const execute = () => withChildSpan(trace, "execute", task.execute);
       const { length } = request.encoded ?? request.records;
-      this.#pipeline.add(trace ? { ...task, execute } : task, length);
+      const traced = trace ? { ...task, execute } : task;
+      this.#pipeline.add(this.#withFence(traced), length);
       return "alone";
     }
     if (this.#batch?.accepts(task.log, records) !== true) this.#flush();
@@ -114,6 +122,19 @@ class RequestReader {
     const batch = this.#batch;
     if (batch === undefined) return;
     this.#batch = undefined;
-    this.#pipeline.add(batch.seal(this.#call), batch.bytes, batch);
+    this.#pipeline.add(
+      this.#withFence(batch.seal(this.#call)),
+      batch.bytes,
+      batch,
+    );
+  }
+
+  /** Returns a task that runs in its client's order, if the stream has a stamp. */
+  #withFence(task: ProduceTask): ProduceTask {
+    const stamp = this.#stamp;
+    if (stamp === undefined) return task;
+    const { writeFences } = task.raftGroup;
+    const execute = () => writeFences.run(this.#call, stamp, task.execute);
+    return { ...task, execute };
   }
 }

@@ -17,7 +17,8 @@
  * 3. A write starts only after all writes of its client with a lower epoch have ended on
  *    this node. It waits for them until its deadline.
  * 4. A node sends a stamped write to the leader again only if it was not done
- *    (forward.ts), so the client learns of every attempt that may be delayed.
+ *    (forward.ts), so the client learns of every attempt that may be delayed. A produce
+ *    stream is exempt, because its sequence numbers identify a delayed duplicate.
  *
  * For example, with stamps as epoch/term:
  *
@@ -96,6 +97,18 @@ export class WriteFences {
     } finally {
       this.#end(stamp, running);
     }
+  }
+
+  /**
+   * Resolves when the writes of a stream need not wait on this node. Rejects like `run`,
+   * except on a follower.
+   */
+  async waitForTurn(
+    call: Pick<Call, "signal">,
+    stamp: FenceStamp,
+  ): Promise<void> {
+    if (!this.#replica.isLeader) return;
+    await this.run(call, stamp, () => Promise.resolve());
   }
 
   /** Throws like `run` if a running write that has had no effect must not continue. */

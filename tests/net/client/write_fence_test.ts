@@ -34,6 +34,20 @@ class DelayingNetwork {
       this.#deliver = () => unary(path, request, { sharedHeader });
       return Promise.reject(LOST);
     };
+    const bidi = connection.client.bidi.bind(connection.client);
+    connection.client.bidi = (path, options) => {
+      if (!this.#isDelaying) return bidi(path, options);
+      this.#isDelaying = false;
+      const send = (request: Uint8Array) =>
+        this.#deliver = () => {
+          const call = bidi(path, options);
+          call.requests.send(request);
+          return call.responses.next();
+        };
+      const next = () => Promise.reject(LOST);
+      const responses = { [Symbol.asyncIterator]: () => ({ next }) };
+      return { requests: { send }, responses };
+    };
     return connection;
   }
 
@@ -77,6 +91,14 @@ function listValues(client: ProglogClient) {
           record(version),
           version === 2 ? { idempotencyKey: "two" } : {},
         ),
+      get: getRecord,
+    },
+    "producers": {
+      set: async (version) => {
+        const producer = client.producer({ log: "prices" });
+        await producer.send(record(version));
+        await producer.close();
+      },
       get: getRecord,
     },
     "transact": {
@@ -210,6 +232,42 @@ Deno.test("a follower leaves the retry of a stamped write to the client", async 
     isRepeatable: "yes",
   });
   assert.equal(network.writeCount, 2);
+});
+
+Deno.test("the next batch of an open producer fences a delayed write", async () => {
+  const network = new DelayingNetwork();
+  await using client = connect(new MemoryCluster(["a"]), network);
+  await using producer = client.producer();
+  await producer.send("first");
+  await network.delay(() => client.produce("old"));
+  await producer.send("new");
+  await network.assertRefused();
+});
+
+Deno.test("a producer continues after another write of its client has an unknown outcome", async () => {
+  const cluster = new MemoryCluster(["a"]);
+  const network = new DelayingNetwork();
+  await using client = connect(cluster, network);
+  await using producer = client.producer();
+  await producer.send("first");
+  await network.delay(() => client.produce("old"));
+  await client.produce("new");
+  await Promise.all([producer.send("second"), producer.send("third")]);
+  assert.equal(cluster.appended.length, 4);
+});
+
+Deno.test("a producer continues through a follower when a new leader refuses its resent batch", async () => {
+  const cluster = new MemoryCluster(["a", "b", "c"]);
+  await using client = connect(cluster, new DelayingNetwork(), "c");
+  await using producer = client.producer();
+  Object.assign(cluster.node("c").group.replica, { isLeader: false });
+  cluster.node("a").afterAppend = () => {
+    cluster.leader = "b";
+    Object.assign(cluster.node("b").group.replica, { term: 2 });
+    cluster.node("a").kill();
+  };
+  assert.equal((await producer.send("once")).offset, 0);
+  assert.equal(cluster.appended.length, 1);
 });
 
 Deno.test("isFencedMethod() exempts only reads and maintenance", () => {

@@ -10,6 +10,7 @@ function test(file: string): TestKiller {
 
 const CALL_QUEUE = "net/client/call_queue.ts";
 const COMBINED_CALLS = test("tests/net/client/combined_calls_test.ts");
+const WRITE_FENCES = "net/service/requests/write_fences.ts";
 const KAFKAJS = "net/gateway/kafka/workarounds/kafkajs.ts";
 const KAFKA_TRANSFER = test("tests/sim/node/kafka_transfer_test.ts");
 const FORWARD = test("tests/net/service/requests/forward_test.ts");
@@ -25,6 +26,24 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
       replace: "this.#pool.close();",
     }],
     killers: [test("tests/net/client/job_queue_test.ts")],
+  },
+  {
+    name: "delayed_write_passes_a_later_one",
+    edits: [{
+      file: WRITE_FENCES,
+      find: "!isCurrent || epoch < highestEpoch",
+      replace: "!isCurrent",
+    }],
+    killers: [test("tests/net/client/write_fence_test.ts")],
+  },
+  {
+    name: "forget_epochs_without_a_new_generation",
+    edits: [{
+      file: WRITE_FENCES,
+      find: "this.#generation + 1",
+      replace: "this.#generation",
+    }],
+    killers: [test("tests/net/service/requests/write_fences_test.ts")],
   },
   {
     name: "invalid_job_fails_its_batch",

@@ -22,6 +22,8 @@ export interface Write {
   readonly isAfterDeletion: boolean;
   /** The batch that the same Kafka connection sent to this log before it. */
   previous?: Write | undefined;
+  /** The batches that the same client had given up on when it sent this one. */
+  abandonedBefore?: readonly Write[];
   /** Whether the batch was refused for a reason that may end without a fault. */
   isRefused?: boolean;
   acknowledgedMs?: number;
@@ -61,6 +63,8 @@ export class LogModel {
   #producerBytes = 0;
   readonly #writesByValue = new Map<string, Write>();
   readonly #streamReads: StreamRead[] = [];
+  /** The batches of each client that have failed with an unknown outcome. */
+  readonly #abandoned = new Map<object, readonly Write[]>();
 
   constructor({ topic, partition, clock, history }: {
     readonly topic: string;
@@ -133,6 +137,16 @@ export class LogModel {
     this.history.recordAcknowledgement(values, accepted, floor);
   }
 
+  /** Records that a client has given up on a batch, whose outcome is unknown. */
+  abandon(write: Write, client: object): void {
+    this.#abandoned.set(client, [...this.listAbandoned(client), write]);
+  }
+
+  /** Returns the batches that a client has given up on so far. */
+  listAbandoned(client: object): readonly Write[] {
+    return this.#abandoned.get(client) ?? [];
+  }
+
   /** Records that a batch was certainly not appended. */
   reject({ values }: Write): void {
     for (const value of values) this.history.recordRejection(value);
@@ -183,6 +197,7 @@ export class LogModel {
       this.#checkSent(value, "a node");
     }
     for (const write of this.writes) this.#checkOrder(write);
+    for (const write of this.writes) this.#checkFence(write);
     for (const read of this.#streamReads) this.#checkStreamRead(read);
   }
 
@@ -208,6 +223,15 @@ export class LogModel {
       if (history.findValue(at) === undefined) return;
     }
     fail(`Order: ${value} is stored, but ${previousValue} was dropped`);
+  }
+
+  /** Fails if an abandoned batch was stored after a later one of its client. */
+  #checkFence({ values: [value], abandonedBefore = [] }: Write): void {
+    const offset = this.history.findOffset(value) ?? Infinity;
+    for (const { values: [earlier] } of abandonedBefore) {
+      if ((this.history.findOffset(earlier) ?? -1) <= offset) continue;
+      fail(`Order: the abandoned ${earlier} is stored after ${value}`);
+    }
   }
 
   #checkStreamRead({ from, end, text }: StreamRead): void {

@@ -16,6 +16,7 @@ export async function appendNatively(
   write: Write,
 ): Promise<string | undefined> {
   const { log, values } = write;
+  write.abandonedBefore = log.listAbandoned(client);
   try {
     const { offset } = await client.produce([...values], { log: log.name });
     log.acknowledge(write, offset);
@@ -24,6 +25,7 @@ export async function appendNatively(
     if (!isProglogError(error)) throw error;
     if (error.code === "not_found") log.checkMissing("the native writer");
     if (outcomeOf(error) === "not_done") log.reject(write);
+    else log.abandon(write, client);
     return error.code;
   }
 }

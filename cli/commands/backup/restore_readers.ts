@@ -103,7 +103,7 @@ async function importOffset(
   }];
   try {
     const { results: [result] } = await client.groups.importOffsets({
-      groups: [{ name: group.id, offsets }],
+      groups: [{ name: group.id, owner: group.owner, offsets }],
     });
     if (result?.error !== "") return false;
     // An import keeps a position that a member has committed since. Below feature level

@@ -7,6 +7,7 @@ import { COMMIT_METADATA_LENGTH_MAX } from "../../../core/limits.ts";
 import { describeKafkaPartition } from "../../../core/text/vocabulary.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
+import { parseName } from "../access/guard.ts";
 import { authorizeResource } from "../access/ownership.ts";
 import * as commits from "../kafka/consumer_groups/commit_offsets.ts";
 import * as access from "../kafka/consumer_groups/group_access.ts";
@@ -35,9 +36,9 @@ export async function importOffsets(
     throw new ProglogError("too_large", message);
   }
   await access.groupBarrier(raftGroup, call);
-  for (const { name, offsets } of groups) {
-    authorizeImport(raftGroup, call, name);
-    // A group without an owner escapes the quotas of subjects, so "consume" is not enough.
+  for (const { name, owner, offsets } of groups) {
+    authorizeImport(raftGroup, call, { name, owner });
+    // The group does not count toward the caller's quotas, so "consume" is not enough.
     for (const topic of new Set(offsets.map(({ topic }) => topic))) {
       raftGroup.guard.authorize(call.peer, topic, "admin");
     }
@@ -48,13 +49,14 @@ export async function importOffsets(
   return { results: await Promise.all(results) };
 }
 
-/** Throws unless the caller may use a group. One that an import has created counts as new. */
+/** Throws unless the caller may use a group. One that the import would have created counts as new. */
 function authorizeImport(
   raftGroup: RaftGroup,
   { peer }: Call,
-  name: string,
+  { name, owner }: { readonly name: string; readonly owner: string },
 ): void {
-  if (store.findOwner(raftGroup, name) !== "") {
+  if (owner !== "") parseName(owner, { kind: "user" });
+  if (store.findOwner(raftGroup, name) !== owner) {
     return store.authorizeGroup(raftGroup, peer, name);
   }
   raftGroup.guard.authorizeSubject?.(peer);
@@ -71,8 +73,8 @@ async function importGroup(
   const { consumerGroups: groups, featureGate } = replica;
   const { name: groupId, dryRun } = request;
   const resolver = new access.PartitionResolver(raftGroup, call.peer, "admin");
-  const nobody = { ...call.peer, subject: "" };
-  const identify = () => store.identifyGroup(raftGroup, nobody, groupId);
+  const owner = { ...call.peer, subject: request.owner };
+  const identify = () => store.identifyGroup(raftGroup, owner, groupId);
   let failure: commits.CommitFailure;
   const checked = request.offsets.map((offset) => {
     const next = commits.checkOffset(raftGroup, resolver, offset);

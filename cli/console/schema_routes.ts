@@ -1,7 +1,7 @@
 /**
  * The console's routes that decode and encode records. The login of the registry belongs
  * to the console, so each request names a topic, and is served only if the visitor may
- * consume or produce to that topic.
+ * consume or produce to that topic. schema_access.ts checks each schema ID in it.
  */
 import { Buffer } from "node:buffer";
 import { setImmediate } from "node:timers/promises";
@@ -9,6 +9,7 @@ import { formatPermission } from "../../core/cluster/access/notation.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { SLICE_MS } from "../../core/timing/time_slicer.ts";
 import type { ProglogClient } from "../../net/client/client.ts";
+import { readFrame } from "../schemas/framing.ts";
 import { encodeKey, fitsKey, listKeyEncoders } from "../schemas/keys.ts";
 import { PlainWriteCheck } from "../schemas/plain_writes.ts";
 import type {
@@ -27,6 +28,7 @@ import {
   type RegistryFailure,
   type SubjectResponse,
 } from "../shared/schema_messages.ts";
+import { SchemaAccess, type SchemaCheck } from "./schema_access.ts";
 
 /** The length of decoded JSON at which a response ends. JSON can be far larger than its bytes. */
 const DECODED_CHARS_MAX = 8_000_000;
@@ -45,21 +47,29 @@ type Handler = (
   schemas: Schemas,
   topic: string,
   request: Fields,
-  client: ProglogClient,
+  visitor: Visitor,
 ) => Promise<unknown>;
+
+/** The rights of the visitor that has sent a request. */
+interface Visitor {
+  readonly client: ProglogClient;
+  readonly findSchemaDenial: SchemaCheck;
+}
 
 /** Returns the routes by path. Without a registry, there are none. */
 export function createSchemaRoutes(
   schemas: Schemas | undefined,
 ): Map<string, SchemaRoute> {
   if (schemas === undefined) return new Map();
+  const access = new SchemaAccess(schemas);
   const createRoute =
     (action: "consume" | "produce", handle: Handler): SchemaRoute =>
     async (body, client) => {
       const request = parseObject(body, "body");
       const topic = parseString(request["topic"], "topic");
       await authorize(client, action, topic);
-      return await handle(schemas, topic, request, client);
+      const visitor = { client, findSchemaDenial: access.createCheck(client) };
+      return await handle(schemas, topic, request, visitor);
     };
   return new Map([
     ["/schemas/decode", createRoute("consume", decode)],
@@ -87,16 +97,22 @@ async function decode(
   schemas: Schemas,
   topic: string,
   request: Fields,
+  { findSchemaDenial }: Visitor,
 ): Promise<DecodeResponse | RegistryFailure> {
   const fields = parseArray(request["fields"], "fields", DECODE_FIELDS_MAX);
   const results: DecodeResult[] = [];
   let charCount = 0;
   let sliceStartMs = performance.now();
   for (const item of fields) {
-    const field = parseField(item);
+    const field = { ...parseField(item), topic };
     let result: DecodeResult;
     try {
-      result = await schemas.decode({ ...field, topic });
+      const frame = readFrame(field);
+      const reason = frame.kind === "framed" &&
+        await findSchemaDenial(frame.id, field);
+      result = reason
+        ? { kind: "undecodable", fault: "schema", reason }
+        : await schemas.decode(field);
     } catch (error) {
       return toRegistryFailure(error);
     }
@@ -115,7 +131,7 @@ async function describeSubject(
   schemas: Schemas,
   topic: string,
   request: Fields,
-  client: ProglogClient,
+  { client }: Visitor,
 ): Promise<SubjectResponse | RegistryFailure> {
   const field = { topic, role: parseRole(request["role"]) };
   try {
@@ -139,10 +155,18 @@ async function encode(
   schemas: Schemas,
   topic: string,
   request: Fields,
+  { findSchemaDenial }: Visitor,
 ): Promise<EncodeResponse | RegistryFailure> {
   const role = parseRole(request["role"]);
   const json = parseString(request["json"], "json");
   const choice = parseChoice(request["schema"]);
+  const denial = "id" in choice &&
+    await findSchemaDenial(choice.id, { topic, role }).catch(toRegistryFailure);
+  if (typeof denial === "object") return denial;
+  if (denial) {
+    const message = `Cannot encode the ${role}: ${denial}`;
+    throw new ProglogError("permission_denied", message);
+  }
   const found = await findEncoders(schemas, choice, {
     field: { topic, role },
     isTombstone: role === "key" && request["isTombstone"] === true,

@@ -14,7 +14,12 @@ import { REFERENCES_MAX, SCHEMA_BYTES_MAX } from "./limits.ts";
 import { RegistryHttp, type RequestOptions } from "./registry_http.ts";
 import { parseRules, type Rule } from "./rules.ts";
 import { toSourceTopic } from "./topic_names.ts";
-import type { RegistryOptions, SchemaSource, TopicField } from "./types.ts";
+import type {
+  RegistryOptions,
+  SchemaSource,
+  SchemaSubjects,
+  TopicField,
+} from "./types.ts";
 
 /** The largest ID of a schema, which is a signed 32-bit integer. */
 const ID_MAX = 2 ** 31 - 1;
@@ -120,6 +125,33 @@ export class Registry {
     // In the default context, the response may name any subject that has the ID.
     const isQualified = readContext(schema.subject) !== "";
     return isQualified ? schema : { ...schema, subject };
+  }
+
+  /** Returns the subjects of the schema that `findInTopic` finds. */
+  async listSubjects(
+    id: number | string,
+    field: TopicField,
+  ): Promise<SchemaSubjects> {
+    const topic = toSourceTopic(field.topic);
+    const topicSubjects = await this.findSubjects({ topic, role: field.role });
+    const isGuid = typeof id === "string";
+    if (!isGuid && id > ID_MAX) return { subjects: [], topicSubjects };
+    const ids = isGuid
+      ? await this.#getList(`/schemas/guids/${escapeName(id)}/ids`)
+      : [{ id }];
+    const subjects: string[] = [];
+    for (const { id, context } of ids) {
+      const scope = isGuid
+        ? `:${context}:`
+        : readContext(topicSubjects[0]) || topicSubjects[0];
+      const path = `/schemas/ids/${escapeName(`${id}`)}/versions`;
+      const query = `?deleted=true&subject=${escapeName(scope)}`;
+      for (const { subject } of await this.#getList(path + query)) {
+        if (typeof subject !== "string") throw this.#malformedError(path);
+        subjects.push(subject);
+      }
+    }
+    return { subjects: [...new Set(subjects)], topicSubjects };
   }
 
   /** Returns a version of a subject with its ID. */
@@ -228,6 +260,13 @@ export class Registry {
     const [code, hint] = this.#explainStatus(status);
     const reason = `GET ${path} returned status ${status}`;
     throw this.#http.error(code, hint ? `${reason}; ${hint}` : reason);
+  }
+
+  /** Returns the objects in a response. There are none if the registry lacks the path. */
+  async #getList(path: string): Promise<Record<string, unknown>[]> {
+    const body = await this.#get(path, { isOptional: true }) ?? [];
+    if (!Array.isArray(body)) throw this.#malformedError(path);
+    return body.map(Object);
   }
 
   #explainStatus(

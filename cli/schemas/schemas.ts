@@ -86,6 +86,7 @@ export function openSchemas(
       const versions = await registry.listVersions({ subject, ...options });
       return { subject, versions };
     },
+    listSubjects: (id, field) => registry.listSubjects(id, field),
     close: () => registry.close(),
   };
 }

@@ -95,6 +95,13 @@ export interface EncoderUse extends TopicField {
   readonly isLookup?: boolean;
 }
 
+/** The subjects of a schema, and those of the topic in which its ID occurs. */
+export interface SchemaSubjects {
+  /** The subjects that have the schema as a version, even a soft-deleted one. */
+  readonly subjects: readonly string[];
+  readonly topicSubjects: readonly string[];
+}
+
 /** The versions of a subject. */
 export interface SubjectVersions {
   /** The subject, with the prefix of the context in which the registry has found it. */
@@ -150,6 +157,8 @@ export interface Schemas {
     subject: string,
     options?: { readonly includesDeleted: boolean },
   ): Promise<SubjectVersions>;
+  /** Returns the subjects under which the schema with an ID in a topic is registered. */
+  listSubjects(id: number | string, field: TopicField): Promise<SchemaSubjects>;
   /** Closes the connections to the registry. */
   close(): void;
 }

@@ -151,6 +151,14 @@ export class FakeRegistry implements AsyncDisposable {
         ? this.#findById(Number(key), query.get("subject") ?? "")
         : this.#schemas.find(({ guid }) => guid === key);
       if (found === undefined) return errorResponse(40403, "Schema not found");
+      if (last === "versions") {
+        const { subject, version } = found;
+        return Response.json([{ subject, version }]);
+      }
+      if (last === "ids") {
+        const context = split(found.subject).context.replaceAll(":", "") || ".";
+        return Response.json([{ context, id: found.id }]);
+      }
       const { id: _id, ...fields } = found;
       return Response.json(fields);
     }
@@ -193,7 +201,7 @@ export class FakeRegistry implements AsyncDisposable {
 
   /** Prefers the subject itself, then its name in another context, then the default context. */
   #findById(id: number, subject: string): FakeSchema | undefined {
-    const { context, name } = split(subject);
+    const { context, name } = split(subject === ":.:" ? "" : subject);
     const inContext = this.#listContext(context).find((it) => it.id === id);
     if (name === "") return inContext;
     const all = this.#schemas.filter((it) => it.id === id);

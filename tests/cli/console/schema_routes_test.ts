@@ -6,7 +6,7 @@ import { Row } from "../../../cli/console/ui/rows.ts";
 import { openSchemas } from "../../../cli/schemas/schemas.ts";
 import type { Schemas } from "../../../cli/schemas/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { frame } from "../../support/fake_registry.ts";
+import { FakeRegistry, frame } from "../../support/fake_registry.ts";
 import { avroString, Fixture, orderJson } from "../support/schema_fixture.ts";
 
 const FIELD = { role: "value", bytes: "AAAAAAEC", headers: [] };
@@ -51,6 +51,54 @@ Deno.test("/schemas/encode uses only the subject of its topic", async () => {
   );
 });
 
+Deno.test("the schema routes use an ID only if it belongs to a topic of the visitor", async () => {
+  await using registry = new FakeRegistry();
+  const cases = [
+    ["orders-value", true],
+    ["orders-shop.Order", true],
+    ["shared", true],
+    ["mail-value", true],
+    ["orders-eu-value", false],
+    ["pay-value", false],
+    ["shop.Salary", false],
+  ] as const;
+  registry.associate("orders", "value", "shared");
+  const schemas = openSchemas({ url: registry.url, timeoutMs: 60_000 });
+  const own = ["consume:orders.dead", "produce:orders.dead", "produce:mail"];
+  const [post, postAsReaderOfAll] = [own, [...own, "consume:"]]
+    .map((permissions) => serve(schemas, ...permissions));
+  const topic = "orders.dead";
+  try {
+    for (const [subject, isAllowed] of cases) {
+      const { id, guid } = registry.register(subject, '"int"');
+      const name = "__value_schema_id";
+      const header = Uint8Array.fromHex(`01${guid.replaceAll("-", "")}`);
+      const fields = [
+        { ...FIELD, bytes: frame(id, [2]).toBase64() },
+        {
+          ...FIELD,
+          bytes: "Ag==",
+          headers: [{ name, value: header.toBase64() }],
+        },
+      ];
+      const listKinds = async (send) =>
+        (await send("decode", { topic, fields })).results.map((it) => it.kind);
+      const kind = isAllowed ? "decoded" : "undecodable";
+      assert.deepEqual(await listKinds(post), [kind, kind], subject);
+      assert.deepEqual(await listKinds(postAsReaderOfAll), [
+        "decoded",
+        "decoded",
+      ]);
+      const request = { topic, role: "value", json: "1", schema: { id } };
+      const encoding = post("encode", request);
+      if (isAllowed) assert.equal((await encoding).bytes, fields[0].bytes);
+      else await assert.rejects(encoding, { code: "permission_denied" });
+    }
+  } finally {
+    schemas.close();
+  }
+});
+
 Deno.test("/schemas/decode refuses malformed requests", async () => {
   const post = serve({}, "consume:orders");
   const lists = [
@@ -69,7 +117,10 @@ Deno.test("/schemas/decode refuses malformed requests", async () => {
 Deno.test("/schemas/decode bounds its response", async () => {
   const decode = () => toDecoded("1".repeat(5_000_000));
   const request = { topic: "orders", fields: Array(10).fill(FIELD) };
-  const response = await serve({ decode }, "consume:orders")("decode", request);
+  const response = await serve({ decode }, "consume:orders", "consume:")(
+    "decode",
+    request,
+  );
   assert.equal(response.results.length, 2);
 });
 
@@ -79,7 +130,7 @@ Deno.test("/schemas/decode does not report the registry's refusal as the visitor
     Promise.reject(new ProglogError("unauthenticated", message));
   const request = { topic: "orders", fields: [FIELD] };
   assert.deepEqual(
-    await serve({ decode }, "consume:orders")("decode", request),
+    await serve({ decode }, "consume:orders", "consume:")("decode", request),
     { registryFailure: message },
   );
 });

@@ -60,7 +60,7 @@ export interface ScheduleInfo
   readonly key?: Uint8Array;
   /** The small headers of its jobs that start with "__", as those that name a schema do. */
   readonly headers?: readonly RecordHeader[];
-  /** The user that last declared it, if that is known. */
+  /** The user that last declared it, if that is known. It runs with that user's access. */
   readonly author?: string;
   /** The time at which it last added a job, in milliseconds since the Unix epoch. */
   readonly lastMs: number | undefined;

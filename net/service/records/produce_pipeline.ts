@@ -385,7 +385,8 @@ export class ProducePipeline {
     } catch (error) {
       if (!isProglogError(error)) throw error;
       const oldest = this.#queue[this.#head];
-      if (stream.isUndelivered) {
+      // A leader that refuses the stamp of one request refuses all later ones too.
+      if (stream.isUndelivered || findRequiredPosition(error) !== undefined) {
         for (const pending of this.#outstanding) pending.outcome = "not_done";
       } else if (
         oldest && Number(error.details["request"]) === responseCount + 1

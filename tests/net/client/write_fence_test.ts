@@ -174,6 +174,30 @@ Deno.test("a delayed write of any kind is refused after a later one", async (tes
   }
 });
 
+Deno.test("an append with `fence_producer_id` is refused once that producer has a higher epoch", async () => {
+  const directory = await Deno.makeTempDir({ prefix: "proglog_fence_" });
+  try {
+    const options = agentOptions(directory, { kind: "insecure" });
+    await withAgent(options, async ({ client: connect }) => {
+      const client = connect();
+      const { records } = encodeBatch(["value"]);
+      const produce = (fields: object) =>
+        client.proxyUnary(
+          "/log.v1.Log/Produce",
+          encodeProduceRequest({ log: "", records, ...fields }),
+          { isRepeatable: "no" },
+        );
+      await produce({ fenceProducerId: 7n });
+      await produce({ producerId: 7n, producerEpoch: 1, sequence: 1 });
+      await assert.rejects(produce({ fenceProducerId: 7n }), {
+        code: "fenced",
+      });
+    });
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+});
+
 /** Returns a client of a cluster in memory. With `via`, all its calls go to that node. */
 function connect(
   cluster: MemoryCluster,

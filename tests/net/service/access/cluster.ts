@@ -376,6 +376,7 @@ export class AccessNode {
         removeNode(replica, request, {
           host: timers,
           getLiveness: () => liveness,
+          amend: (plan) => plan,
         }),
       forceElection: () => {
         effects.push("force an election");

@@ -40,7 +40,10 @@ Deno.test("a command that loses nothing needs no --yes", () =>
 Deno.test("access apply needs --yes to take access away, also with --json", () =>
   withSecureCluster(async ({ expect, directory }) => {
     const apply = (text: string, flags: string, output: RegExp, code = 0) => {
-      Deno.writeTextFileSync(`${directory}/rules`, `proglog-access 1\n${text}`);
+      Deno.writeTextFileSync(
+        `${directory}/rules`,
+        `proglog-access 1\n${text}end\n`,
+      );
       return expect(`access apply $D/rules${flags}`, output, { code });
     };
     await apply("role a\nrole b\n", "", /applied 2 changes/);

@@ -364,7 +364,7 @@ Deno.test("the remedies of a copy", async (t) => {
         let stdin = "";
         for (const part of text.split(" | proglog ")) {
           const { code, out, err } = await cluster.run(
-            part.split(" "),
+            part.replace(/^topics delete .*/, "$& --yes").split(" "),
             {},
             stdin,
           );

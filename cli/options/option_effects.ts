@@ -89,6 +89,12 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
     others: ["tombstone"],
   },
   {
+    command: "produce",
+    options: ["skip-invalid", "allow-repeats"],
+    when: "without",
+    others: ["follow"],
+  },
+  {
     command: "consume",
     options: ["ack-every"],
     when: "without",

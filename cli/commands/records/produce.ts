@@ -96,10 +96,8 @@ Following a file:
   It misses a file that exists only while it is stopped or between two polls,
   which are 250 ms apart, and can miss lines written during a copytruncate. It
   fails if the topic is renamed or deleted or the cluster is restored, and
-  resumes when you start it again. After a copy or restore of the topic, or 7
-  idle days, it starts the file again, unless it may consume the topic and finds
-  its last line there. If it is killed and stays down for 7 days, it may repeat
-  its last batch.`,
+  resumes when you start it again. It also stops at a line that is too large,
+  and if it cannot tell which lines a copied or restored topic already has.`,
     examples: [
       "proglog produce hello world",
       "proglog produce < access.log",
@@ -135,6 +133,22 @@ Following a file:
           "--follow <file>",
           "follow a log file and append each line exactly once, across rotations and restarts",
         ).conflicts(["file", "jsonInput", "jsonBase64"]),
+      ),
+    )
+    .addOption(
+      commandLineOnly(
+        new Option(
+          "--skip-invalid",
+          "with --follow: skip lines that are too large and rotated files that are not text, instead of stopping",
+        ),
+      ),
+    )
+    .addOption(
+      commandLineOnly(
+        new Option(
+          "--allow-repeats",
+          "with --follow: continue even if the topic may already have some of the lines",
+        ),
       ),
     )
     .addOption(
@@ -431,6 +445,8 @@ async function follow(
           batchCountMax: options.batch,
           report: selectReporter(options),
           reportOutage,
+          skipInvalid: options.skipInvalid,
+          allowRepeats: options.allowRepeats,
           timeoutMs: options.timeout,
           signal: stop.signal,
         }),

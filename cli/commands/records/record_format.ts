@@ -37,6 +37,8 @@ const textField =
   (format: (record: FormattableRecord) => string): FieldRenderer => (record) =>
     utf8.encode(format(record));
 
+const valueField: FieldRenderer = ({ value }) => value;
+
 const FIELDS: Readonly<Record<string, FieldRenderer>> = {
   o: textField(({ offset }) => `${offset}`),
   n: textField(({ topic = "" }) => topic),
@@ -44,8 +46,8 @@ const FIELDS: Readonly<Record<string, FieldRenderer>> = {
   t: textField(({ appendTimeMs }) => formatLocalTime(appendTimeMs)),
   T: textField(({ appendTimeMs }) => `${appendTimeMs}`),
   k: ({ key }) => key,
-  v: ({ value }) => value,
-  s: ({ value }) => value,
+  v: valueField,
+  s: valueField,
   S: textField(({ value, storedBytes = value.length, isTombstone }) =>
     `${isTombstone ? -1 : storedBytes}`
   ),
@@ -85,14 +87,18 @@ export class RecordFormat implements RecordFormatter {
     );
   }
 
-  /** Returns the format for a terminal. It escapes the fields, but not the literals. */
+  /**
+   * Returns the format for a terminal. It escapes the fields, but not the literals. Only
+   * a value keeps its newlines, so that a key or header cannot look like another record.
+   */
   toSafe(): RecordFormat {
     return new RecordFormat(
-      this.#parts.map((part) =>
-        part instanceof Uint8Array
-          ? part
-          : textField((record) => toSafeText(part(record)))
-      ),
+      this.#parts.map((part) => {
+        if (part instanceof Uint8Array) return part;
+        return part === valueField
+          ? textField(({ value }) => toSafeText(value))
+          : textField((record) => escapeInvisible(decodeUtf8(part(record))));
+      }),
     );
   }
 }

@@ -31,6 +31,8 @@ export interface LineReaderOptions extends LineFormat {
   readonly batchCountMax: number;
   /** The line delimiter; undefined for text lines. */
   readonly delimiter: Uint8Array | undefined;
+  /** Whether to skip a line that is too long and a rotated file that is not text. */
+  readonly skipInvalid?: boolean | undefined;
   readonly warn: (message: string) => void;
 }
 
@@ -75,8 +77,8 @@ export class LineReader {
   }
 
   /**
-   * Reads the next batch. Throws `invalid_argument` if the followed file is not
-   * text.
+   * Reads the next batch. Throws `invalid_argument` if a file is not text, and
+   * `too_large` at a line that no node accepts.
    */
   next(): ReadResult {
     const incomplete = new Map<number, string>();
@@ -113,14 +115,21 @@ export class LineReader {
 
   /**
    * Detects the layout (byte order mark and line delimiter) of a file from its
-   * first bytes. Returns undefined for a rotated file that is not text, so that
-   * it is skipped instead of blocking newer files.
+   * first bytes. Returns undefined for a rotated file that is not text and may be
+   * skipped.
    */
   #detectLayout({ state }: UnreadFile, start: Uint8Array): Layout | undefined {
     try {
       return detectLayout(start, this.#options.delimiter);
     } catch (error) {
       if (state.status === "current" || !isProglogError(error)) throw error;
+      if (!this.#options.skipInvalid) {
+        throw new ProglogError(
+          error.code,
+          `Stopped at the rotated file ${state.path}. ${error.message}. To skip it, add --skip-invalid`,
+          { cause: error },
+        );
+      }
       this.#warnOnce(`skipped ${state.path}: ${error.message}`);
       return undefined;
     }
@@ -179,9 +188,15 @@ export class LineReader {
     if (pendingBytes === 0) return this.#skipNuls(file, bytes);
     if (partialLine !== "skipped") {
       if (pendingBytes <= LINE_BYTES_MAX) return "incomplete";
-      this.#options.warn(
-        `skipped the line at byte ${position} of ${path}: it is longer than ${LINE_BYTES_MAX} bytes`,
-      );
+      const problem =
+        `the line at byte ${position} of ${path}: it is longer than ${LINE_BYTES_MAX} bytes`;
+      if (!this.#options.skipInvalid) {
+        throw new ProglogError(
+          "too_large",
+          `Stopped at ${problem}, which no node accepts. Shorten it, or add --skip-invalid`,
+        );
+      }
+      this.#options.warn(`skipped ${problem}`);
     }
     // Leave the last bytes unread, because they may be the start of a
     // delimiter.

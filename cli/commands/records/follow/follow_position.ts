@@ -90,6 +90,12 @@ export class PositionFile {
     return { id: BigInt(producerId), epoch };
   }
 
+  /** The time since the file was last written; 0 if it does not exist. */
+  get ageMs(): number {
+    const stats = statSync(this.#path, { throwIfNoEntry: false });
+    return stats === undefined ? 0 : Date.now() - stats.mtimeMs;
+  }
+
   /** The batch to send next. */
   get pending(): EncodedRecords | undefined {
     const { pending } = this.#state;

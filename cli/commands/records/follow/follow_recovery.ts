@@ -10,6 +10,7 @@
 import { statSync } from "node:fs";
 import { formatWithheld } from "../../../../core/cluster/logs/log_ends.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { PRODUCER_AGE_MAX_MS } from "../../../../core/limits.ts";
 import {
   type ProglogClient,
   RecordBuilder,
@@ -25,25 +26,51 @@ import type { FollowState, FollowTarget } from "./follow_position_format.ts";
  */
 const PROBE_SEQUENCE = 2 ** 40;
 
-/** Adopts the position that was saved for the original log, if there is one. */
+/** The followed file, and what to do if its lines may be appended twice. */
+interface RepeatPolicy {
+  readonly file: string;
+  readonly allowRepeats?: boolean | undefined;
+  readonly warn: (message: string) => void;
+}
+
+/** Throws `conflict` because lines may be repeated, or warns if the user allows that. */
+export function checkRepeats(policy: RepeatPolicy, reason: string): void {
+  if (policy.allowRepeats) {
+    return policy.warn(`lines may be repeated: ${reason}`);
+  }
+  throw new ProglogError(
+    "conflict",
+    `Cannot follow ${policy.file} without the risk of repeating lines: ${reason}`,
+    { details: { kind: "follow" } },
+  );
+}
+
+/**
+ * Adopts the position that was saved for the original log, if there is one. Throws
+ * `conflict` if the log may have lines of the file, but does not show which.
+ */
 export async function recoverPosition(
   client: ProglogClient,
-  { position, target, warn }: {
+  recovery: RepeatPolicy & {
     readonly position: PositionFile;
     readonly target: FollowTarget;
-    readonly warn: (message: string) => void;
   },
 ): Promise<void> {
-  const { file, log } = target;
+  const { position, target: { file, log }, warn } = recovery;
+  let mayHaveLines = false;
   const hasNoPosition = position.state.epoch === 0;
   const states = position.findNewerStates().filter((state) =>
     belongsToFile(state, file)
   );
   for (const state of states) {
     const epoch = await probeLastEpoch(client, { log, state });
-    const isCopiedLog = epoch === undefined && hasNoPosition &&
-      await hasLastRecord(client, { log, state });
-    if (epoch === undefined && !isCopiedLog) continue;
+    if (epoch === undefined) {
+      if (!hasNoPosition) continue;
+      const lastRecord = await findLastRecord(client, { log, state });
+      mayHaveLines ||= lastRecord === "unreadable" ||
+        (state.target?.log ?? log) === log;
+      if (lastRecord !== "present") continue;
+    }
     const result = epoch === undefined
       ? { state, isExact: true }
       : rewind(state, epoch);
@@ -54,12 +81,30 @@ export async function recoverPosition(
       `lines are missing: topic "${log}" lacks lines that were appended after its backup, and their position is no longer known`,
     );
   }
-  if (
-    hasNoPosition && states.some((state) => (state.target?.log ?? log) === log)
-  ) {
-    warn(
-      `lines may be repeated: the saved position of ${file} belongs to another cluster or topic; starting at the beginning`,
+  if (mayHaveLines && await hasRecords(client, log)) {
+    checkRepeats(
+      recovery,
+      `its saved position belongs to another cluster or topic, and topic "${log}" does not show which of its lines it has`,
     );
+  }
+  if (position.pending !== undefined && position.ageMs > PRODUCER_AGE_MAX_MS) {
+    checkRepeats(
+      recovery,
+      "its last batch was not confirmed, and is too old for the cluster to recognize",
+    );
+  }
+}
+
+async function hasRecords(
+  client: ProglogClient,
+  log: string,
+): Promise<boolean> {
+  try {
+    return (await client.logs.describe(log)).nextOffset > 0;
+  } catch (error) {
+    if (isProglogError(error, "not_found")) return false;
+    if (isProglogError(error, "permission_denied")) return true;
+    throw error;
   }
 }
 
@@ -113,28 +158,31 @@ async function probeLastEpoch(
 }
 
 /**
- * Reports whether the log contains `state.lastRecord` at the recorded offset. Throws
+ * Looks for `state.lastRecord` at its recorded offset in the log. Throws
  * `conflict` if that offset is withheld, because a wrong guess repeats or skips lines.
  */
-async function hasLastRecord(
+async function findLastRecord(
   client: ProglogClient,
   { log, state: { lastRecord } }: LogAndState,
-): Promise<boolean> {
-  if (lastRecord === undefined) return false;
+): Promise<"present" | "absent" | "unreadable"> {
+  if (lastRecord === undefined) return "absent";
   const { offset, digest } = lastRecord;
   let withheldCount = 0;
   const onWithheld = (count: number): void => void (withheldCount = count);
   try {
     const range = { log, offset, consistency: "linearizable" } as const;
     for await (const record of client.records({ ...range, onWithheld })) {
-      return record.offset === offset && hashValue(record.value) === digest;
+      const isSame = record.offset === offset &&
+        hashValue(record.value) === digest;
+      return isSame ? "present" : "absent";
     }
   } catch (error) {
     const isUnreadable = isProglogError(error, "offset_out_of_range") ||
       isProglogError(error, "permission_denied");
     if (!isUnreadable) throw error;
+    if (withheldCount === 0) return "unreadable";
   }
-  if (withheldCount === 0) return false;
+  if (withheldCount === 0) return "absent";
   throw new ProglogError(
     "conflict",
     `Cannot find the last appended line in topic "${log}": ${

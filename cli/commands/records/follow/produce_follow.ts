@@ -1,7 +1,8 @@
 /**
  * `proglog produce --follow FILE`: appends each line of a file to a log exactly
  * once and in order, across rotations of the file, outages of the cluster and
- * restarts of this process.
+ * restarts of this process. It stops rather than skip a line that it has read, or
+ * repeat one that it has sent.
  */
 import { resolve } from "node:path";
 import type { Clock, Random, Scheduler } from "../../../../core/env.ts";
@@ -28,7 +29,7 @@ import { stateDirectory } from "../../../options/data_directory.ts";
 import { isEncodingError } from "../record_encoder.ts";
 import { LineReader, type ReadResult } from "./follow_lines.ts";
 import { PositionFile } from "./follow_position.ts";
-import { recoverPosition } from "./follow_recovery.ts";
+import { checkRepeats, recoverPosition } from "./follow_recovery.ts";
 import {
   type OutageReporter,
   retryUntilStopped,
@@ -44,6 +45,10 @@ export interface FollowOptions extends LineFormat {
   readonly batchCountMax: number;
   /** The line delimiter; undefined for text lines. */
   readonly delimiter: Uint8Array | undefined;
+  /** Whether to skip lines that are too large and rotated files that are not text. */
+  readonly skipInvalid?: boolean | undefined;
+  /** Whether to continue if the topic may already have the next lines. */
+  readonly allowRepeats?: boolean | undefined;
   /** How long to retry at startup if no agent is reachable. */
   readonly timeoutMs: number;
   /** A signal that stops the follower without an error. */
@@ -66,7 +71,7 @@ export interface FollowEnvironment {
 const POLL_INTERVAL_MS = 250;
 /** How long a follower that is stopping waits for the response to a request in flight. */
 const STOP_GRACE_MS = 1_000;
-/** The number of bytes of a skipped line to quote in the warning. */
+/** The number of bytes to quote of a line that is too large. */
 const QUOTED_BYTES = 40;
 
 /** Follows a file until the signal aborts, or until an error that a retry cannot fix. */
@@ -89,7 +94,7 @@ export async function followFile(
   const target = { file, log: options.log, clusterId };
   const position = new PositionFile(target, env.stateDirectory);
   try {
-    const recovery = { position, target, warn: env.warn };
+    const recovery = { ...context, position, target };
     await retry(context, () => recoverPosition(client, recovery));
     if (!options.signal.aborted) await new Follower(context, position).run();
   } finally {
@@ -159,7 +164,7 @@ class Follower {
       result = this.#lineReader.next();
     } catch (error) {
       // The position file must record that the previous batch was appended.
-      if (isEncodingError(error)) {
+      if (isEncodingError(error) || isProglogError(error, "too_large")) {
         this.#position.save(omitUnreadBytes(this.#source.state));
       }
       throw error;
@@ -174,7 +179,7 @@ class Follower {
   }
 
   async #send(batch: EncodedRecords): Promise<void> {
-    const { client, log, report, warn } = this.#context;
+    const { client, log, report } = this.#context;
     const position = this.#position;
     const append = async () => {
       const producer = client.producer({ log, identity: position.identity });
@@ -193,11 +198,12 @@ class Follower {
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (error.code === "too_large" && !isTableLimitError(error)) {
-        return this.#splitOrSkip(batch, error.message);
+        return this.#splitOrStop(batch, error);
       }
       if (error.code !== "fenced") throw this.#explainError(error);
-      warn(
-        `lines may be repeated: topic "${log}" has later lines than the position file, which may be an old copy`,
+      checkRepeats(
+        this.#context,
+        `topic "${log}" has later lines than the position file, which may be an old copy`,
       );
       return position.restartFrom(position.state);
     }
@@ -224,17 +230,28 @@ class Follower {
     );
   }
 
-  /** Splits a batch that the agent rejected as too large, or skips its only line. */
-  #splitOrSkip(batch: EncodedRecords, reason: string): void {
+  /**
+   * Splits a batch that the agent rejected as too large. Throws `too_large` for a single
+   * line, which stays pending for the next run, unless it may be skipped.
+   */
+  #splitOrStop(batch: EncodedRecords, cause: ProglogError): void {
     const [record, ...others] = decodeRecords(batch.records);
     if (record === undefined || others.length > 0) {
       return this.#position.splitPending(batch);
     }
     const { value } = record;
     const preview = new TextDecoder().decode(value.subarray(0, QUOTED_BYTES));
-    this.#context.warn(
-      `skipped a line of ${value.length} bytes in ${this.#context.file} that starts with "${preview}". ${reason}`,
-    );
+    const { file, skipInvalid, warn } = this.#context;
+    const problem =
+      `a line of ${value.length} bytes in ${file} that starts with "${preview}". ${cause.message}`;
+    if (!skipInvalid) {
+      throw new ProglogError(
+        "too_large",
+        `Stopped at ${problem}. To skip the line, add --skip-invalid`,
+        { cause },
+      );
+    }
+    warn(`skipped ${problem}`);
     this.#position.dropPending();
   }
 }

@@ -35,3 +35,14 @@ Deno.test("parseFormat() lists the valid fields for an unknown one", () => {
     assert.ok(!parsed.ok && parsed.message.includes("%o offset"), format);
   }
 });
+
+Deno.test("RecordFormat.toSafe() keeps a newline only in the value", () => {
+  const text = new TextEncoder().encode("a\nb");
+  const chunks = parseFormat("%k %h %v\\n").value.toSafe().format({
+    key: text,
+    value: text,
+    headers: () => [{ name: "c\nd", value: text }],
+  });
+  const output = chunks.map((it) => new TextDecoder().decode(it)).join("");
+  assert.match(output, /^a\S+b c\S+d=a\S+b a\nb\n$/);
+});

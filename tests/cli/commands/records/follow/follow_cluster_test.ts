@@ -39,14 +39,15 @@ function withCluster(fixture: FollowFixture, test, overrides = {}) {
         assert.equal(code, 0, err);
       },
       /** Follows until the log ends with `last`, and returns its values. */
-      async follow(log: string, last: string, onReport = () => {}) {
+      async follow(log: string, last: string, options = {}) {
         const stop = new AbortController();
         const done = followFile(client, {
           ...DEFAULT_FOLLOW_OPTIONS,
           file: fixture.path(),
           log,
           signal: stop.signal,
-          report: onReport,
+          report: () => {},
+          ...options,
         }, {
           clock: createClock(),
           scheduler: createScheduler(),
@@ -69,13 +70,14 @@ function withCluster(fixture: FollowFixture, test, overrides = {}) {
   });
 }
 
-Deno.test("followFile() skips only the lines that exceed the limits of the agent", async () => {
+Deno.test("followFile() stops at a line that exceeds the limits of the agent, and skips it on request", async () => {
   await using fixture = new FollowFixture();
   const short = Array.from({ length: 100 }, (_, n) => `${n}`.padEnd(1000));
   const long = [3_000, 100_000, 5_000_000].map((size) => "x".repeat(size));
   fixture.write(`${["first", ...long, ...short, "last"].join("\n")}\n`);
   await withCluster(fixture, async ({ follow }) => {
-    assert.deepEqual(await follow("default", "last"), [
+    await assert.rejects(follow("default", "last"), { code: "too_large" });
+    assert.deepEqual(await follow("default", "last", { skipInvalid: true }), [
       "first",
       ...short,
       "last",
@@ -120,7 +122,7 @@ Deno.test("followFile() continues at the end of a restored log", async () => {
   }
 });
 
-Deno.test("followFile() starts at the beginning in an unrelated cluster, with a warning", async () => {
+Deno.test("followFile() starts again in another cluster only if that repeats no line", async () => {
   await using fixture = new FollowFixture();
   fixture.write("1\n2\n");
   for (const _ of ["first cluster", "second cluster"]) {
@@ -128,18 +130,21 @@ Deno.test("followFile() starts at the beginning in an unrelated cluster, with a 
       assert.deepEqual(await follow("default", "2"), ["1", "2"]);
     });
   }
-  assert.match(
-    fixture.warnings.join(),
-    /^[^,]*belongs to another cluster[^,]*$/,
-  );
+  assert.deepEqual(fixture.warnings, []);
+  await withCluster(fixture, async ({ follow, client }) => {
+    await client.produce("1");
+    await assert.rejects(follow("default", "2"), { code: "conflict" });
+    const values = await follow("default", "2", { allowRepeats: true });
+    assert.deepEqual(values, ["1", "1", "2"]);
+  });
 });
 
 Deno.test("followFile() ends when its log is renamed or deleted, and a restart loses no line", async () => {
   await using fixture = new FollowFixture();
   await withCluster(fixture, async ({ follow, client }) => {
     const interrupt = (log: string, change, line: string) => {
-      const onReport = () => change().then(() => fixture.write(line));
-      return assert.rejects(follow(log, "never", onReport), {
+      const report = () => change().then(() => fixture.write(line));
+      return assert.rejects(follow(log, "never", { report }), {
         code: "not_found",
       });
     };

@@ -7,6 +7,7 @@ import { Buffer } from "node:buffer";
 import { execFileSync } from "node:child_process";
 import * as fs from "node:fs";
 import { gzipSync } from "node:zlib";
+import { PRODUCER_AGE_MAX_MS } from "../../../../../core/limits.ts";
 import { LINE_BYTES_MAX } from "../../../../../cli/commands/records/produce_job.ts";
 import {
   NULS_WARNING,
@@ -73,14 +74,15 @@ Deno.test("followFile() rejects UTF-16 and gzip as produce < FILE does, until th
   }
 });
 
-Deno.test("followFile() skips a rotated file that is not text", async () => {
+Deno.test("followFile() skips a rotated file that is not text only on request", async () => {
   await using fixture = new FollowFixture();
   fixture.write("");
-  await fixture.start();
+  await fixture.runOnce();
   fixture.write("\xff\xfea\0\n\0");
   fixture.rename("app.log.1");
   fixture.write("text\n");
-  await fixture.run();
+  await assert.rejects(fixture.runOnce(), { code: "invalid_argument" });
+  await fixture.runOnce({ skipInvalid: true });
   assert.deepEqual(fixture.records, ["text"]);
   assert.match(fixture.warnings.join(), /^skipped app.log.1: .*UTF-16/);
 });
@@ -120,13 +122,14 @@ Deno.test("followFile() follows a preallocated file", async () => {
   assert.deepEqual([fixture.records, fixture.warnings], [["1", "2"], []]);
 });
 
-Deno.test("followFile() skips a line that no agent accepts, also across a restart", async () => {
+Deno.test("followFile() stops at a line that no agent accepts, and skips it on request", async () => {
   await using fixture = new FollowFixture();
   fixture.write("before\n");
   fixture.write(new Uint8Array(2 * LINE_BYTES_MAX + 10).fill(120));
-  await fixture.runOnce();
+  await assert.rejects(fixture.runOnce(), { code: "too_large" });
+  await fixture.runOnce({ skipInvalid: true });
   fixture.write("end\nafter\n");
-  await fixture.runOnce();
+  await fixture.runOnce({ skipInvalid: true });
   assert.deepEqual(fixture.records, ["before", "after"]);
   assert.deepEqual(fixture.warnings, [
     `skipped the line at byte 7 of app.log: it is longer than ${LINE_BYTES_MAX} bytes`,
@@ -229,7 +232,7 @@ Deno.test("followFile() keeps the fields of version 1 current, for a rollback", 
   assert.deepEqual([fixture.records, fixture.warnings], [["1", "2", "3"], []]);
 });
 
-Deno.test("followFile() warns and continues if its position file is an old copy", async () => {
+Deno.test("followFile() repeats lines only on request if its position file is an old copy", async () => {
   await using fixture = new FollowFixture();
   fixture.write("1\n");
   await fixture.runOnce();
@@ -237,7 +240,23 @@ Deno.test("followFile() warns and continues if its position file is an old copy"
   fixture.write("2\n3\n");
   await fixture.runOnce();
   fs.writeFileSync(fixture.positionFile(), old);
-  await fixture.runOnce({ batchCountMax: 1 });
+  await assert.rejects(fixture.runOnce({ batchCountMax: 1 }), {
+    code: "conflict",
+  });
+  await fixture.runOnce({ batchCountMax: 1, allowRepeats: true });
   assert.deepEqual(fixture.records, ["1", "2", "3", "2", "3"]);
   assert.match(fixture.warnings.join(), /^lines may be repeated/);
+});
+
+Deno.test("followFile() stops if the cluster has forgotten an unconfirmed batch", async () => {
+  await using fixture = new FollowFixture();
+  fixture.write("1\n");
+  fixture.network = "down";
+  await fixture.runOnce();
+  fixture.network = "up";
+  const lastWeek = new Date(Date.now() - PRODUCER_AGE_MAX_MS - 60_000);
+  fs.utimesSync(fixture.positionFile(), lastWeek, lastWeek);
+  await assert.rejects(fixture.runOnce(), { code: "conflict" });
+  await fixture.runOnce({ allowRepeats: true });
+  assert.deepEqual(fixture.records, ["1"]);
 });

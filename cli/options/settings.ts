@@ -71,6 +71,9 @@ type ConfigurableCommand = CommandWith<
   Pick<ClientValues, "configFile" | "context">
 >;
 
+/** Maximum number of errors to report for a config file. Each searches for a suggestion. */
+const CONFIG_ERRORS_MAX = 100;
+
 /** Options that cannot be set in the environment or a config file. */
 const NON_CONFIGURABLE_OPTIONS = ["help", "version"];
 
@@ -384,7 +387,7 @@ function rejectUnknownKeys(
 
 /**
  * Validates a config file against the options of all commands, and returns one
- * message per error. A value is valid if any command accepts it.
+ * message per error, up to a limit. A value is valid if any command accepts it.
  */
 export function validateConfigFile(
   program: AnyCommand,
@@ -393,7 +396,7 @@ export function validateConfigFile(
 ): string[] {
   const known = collectOptionNames(program);
   const options = collectOptions(program);
-  return configEntries(file).flatMap(([name, value]) => {
+  return configEntries(file).values().flatMap(([name, value]) => {
     if (!known.has(name)) return [formatUnknownKey(name, file.path, known)];
     const texts = toTexts(value);
     if (texts.length === 0) return [];
@@ -403,7 +406,7 @@ export function validateConfigFile(
     return first === undefined || first.ok || results.some(({ ok }) => ok)
       ? []
       : [`the key ${name} in ${file.path} ${first.problem}`];
-  });
+  }).take(CONFIG_ERRORS_MAX).toArray();
 }
 
 /** Returns the configurable options of a command and its subcommands. */

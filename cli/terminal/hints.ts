@@ -245,7 +245,6 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   follow_pipe: "Read it without --follow: `proglog produce < FILE`",
   "input permission_denied":
     "Check the permissions of the file and its directories",
-  "input too_large": "Split the file: no node accepts a larger record",
   position:
     "Repair the file, or delete it to append the followed file again from its beginning",
   foreign_file:
@@ -405,7 +404,6 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
     "If the queue was deleted, a new worker creates it again and repeats all jobs in the topic, also finished and canceled ones. `proglog doctor history` shows the deletion, and the runbook says how to restore a queue",
   "transact fenced":
     "Check who holds it with `proglog groups` or `proglog queues jobs`",
-  "transact too_large": "Split it into smaller transactions",
   "cluster transactions not_found":
     "List the open transactions with `proglog cluster transactions`",
   "topics trim offset_out_of_range": TRIM_RANGE_HINT,
@@ -434,11 +432,11 @@ const HINTS_BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
     "Use `earliest` or `latest`, or see the range with `proglog topics describe`",
   out_of_order: "Use a new producer ID: this one skipped a sequence number",
   outcome_unknown: "Check whether the command took effect before you repeat it",
-  overloaded: "Try again with smaller requests",
+  overloaded: "Try again later",
   permission_denied:
     "Ask an administrator for the permission (`proglog access grant`), or use another certificate with --tls-cert-file",
-  too_large:
-    "Send smaller requests, or raise --message-bytes-max or --record-bytes-max on the agents",
+  // Only the code that enforces a limit knows its remedy.
+  too_large: "",
   unauthenticated:
     "Use a certificate of this cluster with --tls-cert-file, --tls-key-file and --tls-ca-file, or a valid token with --token-file or PROGLOG_AUTH_TOKEN",
   unavailable:

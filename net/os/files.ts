@@ -38,6 +38,8 @@ export interface FileDescription {
   readonly kind: ErrorKind;
   /** Text to append after the path, such as " that signs certificates". */
   readonly suffix?: string;
+  /** What to do about a file that is too large. By default, the path is in doubt. */
+  readonly sizeRemedy?: string;
 }
 
 /**
@@ -46,8 +48,12 @@ export interface FileDescription {
  * errors of {@link readBytes}, and `invalid_argument` with a suggested fix if
  * the file is not UTF-8.
  */
-export function readText(path: string, description: FileDescription): string {
-  const decoded = readUtf8(readBytes(path, description));
+export function readText(
+  path: string,
+  description: FileDescription,
+  bytesMax: number = FILE_BYTES_MAX,
+): string {
+  const decoded = readUtf8(readBytes(path, description, bytesMax));
   if (decoded.ok) return normalizeLines(decoded.text);
   const { noun, kind } = description;
   throw new ProglogError(
@@ -76,10 +82,13 @@ export function readBytes(
     throw readError(path, description, cause);
   }
   if (bytes !== undefined) return bytes;
+  const { noun, sizeRemedy = "check that this is the right file" } =
+    description;
+  // Without a kind, no hint about other faults of such a file follows the remedy.
   throw new ProglogError(
     "too_large",
-    `Cannot read the ${description.noun} ${path}: it is larger than ${bytesMax} bytes`,
-    { details: { path, kind: description.kind } },
+    `Cannot read the ${noun} ${path}: it is larger than ${bytesMax} bytes; ${sizeRemedy}`,
+    { details: { path } },
   );
 }
 

@@ -26,7 +26,11 @@ export function checkElementCount(json: Uint8Array, countMax: number): void {
   );
 }
 
-function exceedsElementCount(json: Uint8Array, countMax: number): boolean {
+/** Reports whether the text has more than `countMax` arrays, objects and commas. */
+export function exceedsElementCount(
+  json: Uint8Array,
+  countMax: number,
+): boolean {
   let count = 0;
   for (let position = 0; position < json.length; position++) {
     const byte = json[position];

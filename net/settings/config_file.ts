@@ -3,7 +3,7 @@
  */
 import { readText } from "../os/files.ts";
 import { NULL_ADDRESS } from "./null_address.ts";
-import { parseDocument, visit } from "yaml";
+import { isScalar as isYamlScalar, parseDocument, visit } from "yaml";
 import { ProglogError } from "../../core/errors.ts";
 
 /**
@@ -35,14 +35,16 @@ export interface ConfigFile {
 
 /** The top-level key that holds the named contexts. */
 const CONTEXTS_KEY = "contexts";
+/** Maximum size of a config file, which bounds the time and memory to parse it. */
+const FILE_BYTES_MAX = 1024 * 1024;
 
 /**
- * Reads and parses a config file. Throws `not_found`, `permission_denied` or
+ * Reads and parses a config file. Throws `not_found`, `permission_denied`, `too_large` or
  * `invalid_argument`.
  */
 export function readConfigFile(path: string): ConfigFile {
   return parseConfig(
-    readText(path, { noun: "config file", kind: "config" }),
+    readText(path, { noun: "config file", kind: "config" }, FILE_BYTES_MAX),
     path,
   );
 }
@@ -112,7 +114,10 @@ function toConfigValues(
 }
 
 function parseYaml(text: string, path: string): unknown {
-  const document = parseDocument(replaceNoBreakSpaces(text));
+  // The package's check for duplicate keys takes quadratic time.
+  const document = parseDocument(replaceNoBreakSpaces(text), {
+    uniqueKeys: false,
+  });
   const [error] = document.errors;
   if (error !== undefined) {
     throw configError(
@@ -122,6 +127,16 @@ function parseYaml(text: string, path: string): unknown {
     );
   }
   visit(document, {
+    Map(_, { items }) {
+      const seen = new Set<string>();
+      for (const { key } of items) {
+        const name = `${isYamlScalar(key) ? key.source : key}`;
+        if (seen.has(name)) {
+          throw configError(path, `has the key ${name} twice`);
+        }
+        seen.add(name);
+      }
+    },
     Scalar(position, node) {
       const { value, source } = node;
       const isConverted = typeof value === "number" ||

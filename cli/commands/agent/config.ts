@@ -133,7 +133,7 @@ function formatValue(value: unknown): string {
 
 function checkCommand(): AnyCommand {
   return defineCommand("check", {
-    summary: "list all errors in a config file",
+    summary: "list the errors in a config file",
     examples: ["proglog config check /etc/proglog/config.yaml"],
   })
     .argument("<file>", "YAML or JSON config file")
@@ -144,7 +144,7 @@ function checkCommand(): AnyCommand {
       if (errors.length > 0) {
         throw new ProglogError(
           "invalid_argument",
-          `Invalid config file ${path}: ${errors.length} of its keys have errors`,
+          `Invalid config file ${path}: correct the ${errors.length} listed keys, and check it again`,
           { details: { path, kind: "config" } },
         );
       }

@@ -326,7 +326,11 @@ function* readValues(
 ): Generator<Uint8Array> {
   for (const value of values) yield utf8.encode(value);
   for (const path of files) {
-    yield readBytes(path, { noun: "file", kind: "input" }, LINE_BYTES_MAX);
+    yield readBytes(path, {
+      noun: "file",
+      kind: "input",
+      sizeRemedy: "split it, because no node accepts a larger record",
+    }, LINE_BYTES_MAX);
   }
 }
 

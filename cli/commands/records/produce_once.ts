@@ -129,6 +129,6 @@ function checkSize(sizeBytes: number): void {
   if (sizeBytes <= ATOMIC_WRITE_BYTES_MAX) return;
   throw new ProglogError(
     "too_large",
-    `Cannot append the input: it exceeds the ${ATOMIC_WRITE_BYTES_MAX} bytes of one transaction`,
+    `Cannot append the input: it exceeds the ${ATOMIC_WRITE_BYTES_MAX} bytes of one transaction; split it, and give each part its own key`,
   );
 }

@@ -31,7 +31,7 @@ import {
 } from "../../options/idempotency_options.ts";
 import { addRegistryOptions } from "../../options/registry_options.ts";
 import { withSchemas } from "../records/registry.ts";
-import { parseTransaction } from "./transaction_json.ts";
+import { parseTransaction, SIZE_REMEDY } from "./transaction_json.ts";
 import { encodeTransaction } from "./transaction_schemas.ts";
 
 /** Maximum size of the input. It allows for escapes and indentation. */
@@ -142,7 +142,7 @@ async function readInput(file = "-"): Promise<Uint8Array> {
   if (file !== "-") {
     return readBytes(
       file,
-      { noun: "transaction", kind: "input" },
+      { noun: "transaction", kind: "input", sizeRemedy: SIZE_REMEDY },
       INPUT_BYTES_MAX,
     );
   }
@@ -157,7 +157,7 @@ async function readInput(file = "-"): Promise<Uint8Array> {
     if (sizeBytes > INPUT_BYTES_MAX) {
       throw new ProglogError(
         "too_large",
-        `Cannot read the transaction: it is larger than ${INPUT_BYTES_MAX} bytes`,
+        `Cannot read the transaction: it is larger than ${INPUT_BYTES_MAX} bytes; ${SIZE_REMEDY}`,
       );
     }
   }

@@ -4,11 +4,16 @@
  * object as in `produce --json-input`. The client validates all other fields.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { ATOMIC_WRITE_BYTES_MAX } from "../../../core/limits.ts";
 import { quoteName } from "../../../core/names.ts";
 import { describeType } from "../../../core/text/arguments.ts";
 import { normalizeLines, readUtf8 } from "../../../core/text/text_format.ts";
 import type { Transaction } from "../../../net/client/mod.ts";
-import { findDuplicateKey } from "../../../net/rpc/json_scanner.ts";
+import {
+  exceedsElementCount,
+  findDuplicateKey,
+} from "../../../net/rpc/json_scanner.ts";
+import { REQUEST_RECORDS_MAX } from "../../../net/rpc/wire_codec.ts";
 import {
   DEEP_NESTING_MESSAGE,
   isBase64OfText,
@@ -23,13 +28,18 @@ import { findJsonMistake } from "../../text/json_mistakes.ts";
 
 type Fields = Record<string, unknown>;
 
+/** The remedy for input that exceeds a limit of transactions. */
+export const SIZE_REMEDY = "split it into smaller transactions";
+/** Maximum number of JSON elements. Each takes at least two bytes of a transaction. */
+const ELEMENTS_MAX = ATOMIC_WRITE_BYTES_MAX / 2;
+
 /** The other spellings of the fields of a job. The client calls a JSON value "data". */
 const NEW_JOB_FIELDS = new Map([["delay_ms", "delayMs"], ["due_ms", "dueMs"], [
   "data",
   "json",
 ]]);
 
-/** Parses one transaction. Throws `invalid_argument`. */
+/** Parses one transaction. Throws `invalid_argument` or `too_large`. */
 export function parseTransaction(
   input: Uint8Array,
   options: JsonRecordParserOptions,
@@ -40,6 +50,7 @@ export function parseTransaction(
       readObject(part, `${name}[${n}]`, toCamelCase)
     );
   const appends = readParts("appends");
+  checkRecordCount(appends);
   const transaction: Fields = {
     ...fields,
     appends: appends.map((append, n) => {
@@ -78,7 +89,26 @@ export function parseTransaction(
   return transaction;
 }
 
+/** Counts the records and jobs before they are built. */
+function checkRecordCount(appends: readonly Fields[]): void {
+  const count = appends.flatMap(({ records, newJobs }) => [records, newJobs])
+    .filter(Array.isArray).reduce((sum, { length }) => sum + length, 0);
+  if (count > REQUEST_RECORDS_MAX) {
+    throw countError(REQUEST_RECORDS_MAX, "records");
+  }
+}
+
+function countError(limit: number, unit: string): ProglogError {
+  return new ProglogError(
+    "too_large",
+    `Cannot read the transaction: it has more than ${limit} ${unit}; ${SIZE_REMEDY}`,
+  );
+}
+
 function parseJson(input: Uint8Array): unknown {
+  if (exceedsElementCount(input, ELEMENTS_MAX)) {
+    throw countError(ELEMENTS_MAX, "JSON elements");
+  }
   const decoded = readUtf8(input);
   if (!decoded.ok) {
     throw inputError(`${decoded.problem}; ${decoded.remedy("FILE")}`);

@@ -364,7 +364,7 @@ function checkCommandSize(sizeBytes: number): ProglogError | undefined {
   if (sizeBytes <= ATOMIC_COMMAND_BYTES_MAX) return undefined;
   return new ProglogError(
     "too_large",
-    `Cannot run a transaction of ${sizeBytes} bytes: the limit is ${ATOMIC_COMMAND_BYTES_MAX} bytes`,
+    `Cannot run a transaction of ${sizeBytes} bytes: the limit is ${ATOMIC_COMMAND_BYTES_MAX} bytes; split it into smaller transactions`,
   );
 }
 

@@ -61,10 +61,15 @@ function toStatusError(cause: unknown, sizeMaxBytes: number): StatusError {
 }
 
 /** Returns the status for a message that exceeds the size limit. */
-export function tooLargeError(size: number, sizeMax: number): StatusError {
+export function tooLargeError(
+  size: number,
+  sizeMax: number,
+  remedy?: string,
+): StatusError {
+  const advice = remedy === undefined ? "" : `; ${remedy}`;
   return new StatusError(
     STATUS.RESOURCE_EXHAUSTED,
-    `Cannot receive a message of ${size} bytes: the limit is ${sizeMax} bytes`,
+    `Cannot receive a message of ${size} bytes: the limit is ${sizeMax} bytes${advice}`,
   );
 }
 
@@ -91,7 +96,11 @@ export class CompressedMessage {
    */
   constructor(
     bytes: Uint8Array,
-    options: { compression: Compression; sizeMaxBytes: number },
+    options: {
+      compression: Compression;
+      sizeMaxBytes: number;
+      sizeRemedy?: string | undefined;
+    },
   ) {
     this.bytes = bytes;
     this.compression = options.compression;
@@ -103,7 +112,11 @@ export class CompressedMessage {
       );
     }
     if (this.uncompressedBytes > this.sizeMaxBytes) {
-      throw tooLargeError(this.uncompressedBytes, this.sizeMaxBytes);
+      throw tooLargeError(
+        this.uncompressedBytes,
+        this.sizeMaxBytes,
+        options.sizeRemedy,
+      );
     }
   }
 

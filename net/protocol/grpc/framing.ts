@@ -105,14 +105,17 @@ function frameMessages(messages: readonly Uint8Array[]): Uint8Array {
  */
 export class MessageDecoder {
   readonly sizeMaxBytes: number;
+  readonly sizeRemedy: string | undefined;
   #chunk: Uint8Array | undefined;
   #position = 0;
   /** The incomplete prefix or message from earlier chunks. */
   #partial: PartialMessage | undefined;
   #encoding: Encoding = "plain";
 
-  constructor(sizeMaxBytes: number) {
+  /** `sizeRemedy` ends the error about a message that exceeds `sizeMaxBytes`. */
+  constructor(sizeMaxBytes: number, sizeRemedy?: string) {
     this.sizeMaxBytes = sizeMaxBytes;
+    this.sizeRemedy = sizeRemedy;
   }
 
   /** The memory held for an incomplete message; 0 between messages. */
@@ -171,7 +174,7 @@ export class MessageDecoder {
       ((bytes[position + 2] ?? 0) << 16 | (bytes[position + 3] ?? 0) << 8 |
         (bytes[position + 4] ?? 0));
     if (length > this.sizeMaxBytes) {
-      throw tooLargeError(length, this.sizeMaxBytes);
+      throw tooLargeError(length, this.sizeMaxBytes, this.sizeRemedy);
     }
     return length;
   }

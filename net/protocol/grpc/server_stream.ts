@@ -36,6 +36,10 @@ import { encodeStatus, STATUS, StatusError } from "./status.ts";
 import { StreamLifecycle } from "./stream_lifecycle.ts";
 import type { InterceptedCall, Peer, ResponseReservation } from "./types.ts";
 
+/** The remedy for a request that exceeds the server's limit. */
+const REQUEST_SIZE_REMEDY =
+  "send less at once, or raise --message-bytes-max on the agents";
+
 /** Estimated memory of an open call, excluding its header fields. */
 const CALL_OVERHEAD_BYTES = 1_024;
 /**
@@ -124,8 +128,12 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
       ? settings.responseCompression
       : "identity";
     this.#inboundCompression = head.compression;
+    const bytesMax = method?.requestBytesMax ?? settings.messageSizeMaxBytes;
+    // A method's own, lower limit has no option.
+    const isServerLimit = bytesMax === settings.messageSizeMaxBytes;
     this.#decoder = new MessageDecoder(
-      method?.requestBytesMax ?? settings.messageSizeMaxBytes,
+      bytesMax,
+      isServerLimit ? REQUEST_SIZE_REMEDY : undefined,
     );
   }
 
@@ -223,10 +231,14 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
       let bytes = decoder.next(chunk);
       while (bytes !== undefined && !this.isClosed) {
         const compression = this.#inboundCompression;
-        const { encoding, sizeMaxBytes } = decoder;
+        const { encoding, sizeMaxBytes, sizeRemedy } = decoder;
         const message = encoding === "plain"
           ? bytes
-          : new CompressedMessage(bytes, { compression, sizeMaxBytes });
+          : new CompressedMessage(bytes, {
+            compression,
+            sizeMaxBytes,
+            sizeRemedy,
+          });
         this.#counts.messagesReceived += 1;
         if (this.#requests !== undefined) this.#requests.push(message);
         else if (this.#request === undefined) {

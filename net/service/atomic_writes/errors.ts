@@ -54,7 +54,7 @@ export function checkLimit(
   if (count <= limit) return;
   throw new ProglogError(
     "too_large",
-    `Cannot run a transaction with ${count} ${unit}: the limit is ${limit}`,
+    `Cannot run a transaction with ${count} ${unit}: the limit is ${limit}; split it into smaller transactions`,
   );
 }
 

@@ -193,7 +193,7 @@ export function toProposal(
   if (validation.longestBytes > recordBytesMax) {
     throw new ProglogError(
       "too_large",
-      `Cannot append a record of ${validation.longestBytes} bytes: the limit is ${recordBytesMax}`,
+      `Cannot append a record of ${validation.longestBytes} bytes: the limit is ${recordBytesMax}; raise --record-bytes-max on the agents`,
     );
   }
   if (validation.count === 0) {

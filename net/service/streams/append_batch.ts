@@ -106,7 +106,7 @@ export function recordTooLargeError(
 ): ProglogError {
   return new ProglogError(
     "too_large",
-    `Cannot append a record of ${bytes} bytes: the limit is ${bytesMax}`,
+    `Cannot append a record of ${bytes} bytes: the limit is ${bytesMax}; raise --record-bytes-max on the agents`,
   );
 }
 

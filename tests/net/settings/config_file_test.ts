@@ -27,6 +27,7 @@ Deno.test("parseConfig() reads YAML and JSON", () => {
 
 Deno.test("parseConfig() reports the file and the problem", () => {
   const rows: [string, string, RegExp][] = [
+    ["a repeated key", "a: 1\n'a': 2", /has the key a twice/],
     ["invalid YAML", "a: [", /^The config file f is not valid YAML/],
     ["a list", "- a", /does not contain a mapping of keys to values/],
     ["a scalar", "hello", /does not contain a mapping of keys to values/],

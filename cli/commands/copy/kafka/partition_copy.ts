@@ -29,7 +29,6 @@ import type { Verdict } from "./verify.ts";
 const FIRST_DIFFERENCE = ". The first difference is at offset ";
 /** The messages of the target's limits, each with its remedy. */
 const LIMIT_REMEDIES = [
-  [/^Cannot receive a message/, "Raise --message-bytes-max on the agents"],
   [
     /max\.message\.bytes$/,
     "Change that setting on the source, because the copy takes it from there",

@@ -392,7 +392,7 @@ Deno.test("the largest record fits the default 4 MiB limit of gRPC clients, and 
   const larger = new Uint8Array(RECORD_BYTES_DEFAULT);
   await assert.rejects(
     produce(service, { record: { ...textRecord(""), value: larger } }),
-    /Cannot append a record of 4193290 bytes: the limit is 4193280/,
+    /Cannot append a record of 4193290 bytes: the limit is 4193280; raise --record-bytes-max/,
   );
 });
 

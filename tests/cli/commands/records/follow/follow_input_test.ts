@@ -165,7 +165,7 @@ Deno.test("produce reports why it cannot read a file", async () => {
     ["--follow", loop, /symbolic links form a loop/],
     ["--follow", fixture.path("x".repeat(300)), /its name is too long/],
     ["--follow", `${large}/file`, /a part of its path is not a directory/],
-    ["--file", large, /larger than 33554432 bytes.*Split the file/s],
+    ["--file", large, /larger than 33554432 bytes; split it/s],
     ["--file", "/dev/zero", /larger than 33554432 bytes/],
   ] as const;
   await using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });

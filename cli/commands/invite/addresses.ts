@@ -156,7 +156,9 @@ export function planRestarts(
     return { ...node, gossip, rpc, kafka };
   });
   if (via !== undefined && !moved.some(({ rpc }) => rpc.host === via)) {
-    printNotice("--via has no effect: the nodes keep their addresses");
+    throw inviteError(
+      "--via has no effect, because the nodes keep their addresses: omit it",
+    );
   }
   return { nodes: moved, steps, unsaved };
 }

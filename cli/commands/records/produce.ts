@@ -3,6 +3,7 @@
  * topic. Offsets are printed only after they are acknowledged.
  */
 import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { TOMBSTONE_FLAG } from "../../../core/log/record/record.ts";
 import {
   getRedirectedFileSize,
@@ -243,14 +244,17 @@ async function produce(
     // The leader applies the delay, on its own clock.
     const { delay: _delay, due: _due, ...withoutDelay } = options;
     const topic = options.topic ?? options.log;
-    return await withClient(readClientOptions(command), async (client) => {
-      await checkFirstValueIsNoTopic(client, command);
-      await checkDelayApplies(client, options);
-      await produceJobs(client, toSource(values, withoutDelay, encoder), {
-        ...options,
-        topic,
-      });
-    });
+    return await withClient(
+      readClientOptions(command),
+      async (client, reportOutage) => {
+        await checkFirstValueIsNoTopic(client, command, reportOutage);
+        await checkDelayApplies(client, options);
+        await produceJobs(client, toSource(values, withoutDelay, encoder), {
+          ...options,
+          topic,
+        });
+      },
+    );
   }
   if (options.idempotencyTtl !== undefined) {
     command.error("--idempotency-ttl requires --idempotency-key");
@@ -410,7 +414,7 @@ function withTargetClient(
   return withClient(
     readClientOptions(command),
     async (client, reportOutage) => {
-      await checkFirstValueIsNoTopic(client, command);
+      await checkFirstValueIsNoTopic(client, command, reportOutage);
       await checkDelayApplies(client, command.opts());
       await withTopicWarning(client, advice, () => run(client, reportOutage));
     },
@@ -476,20 +480,27 @@ function createJsonParser(
   producer?: JobProducer,
 ): JsonRecordParser | undefined {
   if (!options.jsonInput && !options.jsonBase64) return undefined;
-  // --partition overrides the field explicitly.
-  let shouldWarn = options.partition === undefined;
+  let hasReported = false;
   return new JsonRecordParser({
     isBase64: options.jsonBase64,
     hasEncoder: encoder !== undefined,
     warn: printNotice,
-    onRecord(record, partition): void {
+    onRecord(record, { partition, isOrigin }): void {
       if (producer instanceof ImportProducer) {
         return producer.place(record, partition);
       }
-      if (!shouldWarn || partition === undefined) return;
-      shouldWarn = false;
+      // --partition overrides the field explicitly.
+      if (partition === undefined || options.partition !== undefined) return;
+      if (!isOrigin) {
+        throw new ProglogError(
+          "invalid_argument",
+          'Cannot use the field "partition" without --topic and --keep-partitions',
+        );
+      }
+      if (hasReported) return;
+      hasReported = true;
       printNotice(
-        'the field "partition" is ignored; to use it, pass --topic and --keep-partitions',
+        "the records get new partitions; to keep theirs, pass --topic and --keep-partitions",
       );
     },
   });

@@ -2,10 +2,13 @@
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
+import { retryDuringOutage } from "../../../net/client/outages.ts";
 import { type CommandWith, optionSource } from "../../options/commander.ts";
+import type { OutageReporter } from "../../shared/outages.ts";
 
 type ProduceCommand = CommandWith<{
   log: string;
+  timeout: number;
   topic?: string | undefined;
   file?: string[] | undefined;
   tombstone?: boolean | undefined;
@@ -39,15 +42,21 @@ export function checkLineOptions(command: ProduceCommand): void {
  * argument names one.
  */
 export async function checkFirstValueIsNoTopic(
-  { topics }: Pick<ProglogClient, "topics">,
+  { logs }: Pick<ProglogClient, "logs">,
   command: ProduceCommand,
+  onWait: OutageReporter,
 ): Promise<void> {
   const [name] = command.args;
   const hasTarget = command.opts().topic !== undefined ||
     optionSource(command, "log") !== "default";
   if (hasTarget || name === undefined || !isLogName(name)) return;
   try {
-    await topics.describe(name);
+    // The lookup waits for an agent that is starting, as the append would.
+    await retryDuringOutage(() => logs.describe(name), {
+      signal: new AbortController().signal,
+      reconnectTimeoutMs: command.opts().timeout,
+      onWait,
+    });
   } catch (error) {
     const isNoTarget = isProglogError(error, "not_found") ||
       isProglogError(error, "permission_denied") ||

@@ -39,8 +39,14 @@ export interface JsonRecordParserOptions {
    * names a schema is an error.
    */
   readonly hasEncoder?: boolean;
-  /** Called with each record and its field "partition". It may throw to refuse the record. */
-  readonly onRecord?: (record: NewRecord, partition: unknown) => void;
+  /**
+   * Called with each record and its field "partition", which only describes the record's
+   * origin if a consumer printed it. It may throw to refuse the record.
+   */
+  readonly onRecord?: (
+    record: NewRecord,
+    source: { readonly partition: unknown; readonly isOrigin: boolean },
+  ) => void;
 }
 
 /** A multi-line object whose closing brace has not been read yet. */
@@ -124,7 +130,10 @@ export class JsonRecordParser {
         hasEncoder: this.#hasEncoder,
         unknownFieldHint: "without --json-input the whole line is the value",
       });
-      this.#onRecord?.(record, partition ?? undefined);
+      this.#onRecord?.(record, {
+        partition: partition ?? undefined,
+        isOrigin: "offset" in fields,
+      });
       this.#warnIfJobId(record, source);
       // Only the output of a consumer has an offset.
       if ("offset" in fields) this.#warnIfBase64(fields, source);

@@ -96,15 +96,23 @@ Deno.test("proglog produce --keep-partitions", async (t) => {
   );
 
   await t.step(
-    "is suggested when a partition is ignored, and needs a topic",
+    "is required by a partition that is no origin, and needs a topic",
     async () => {
       const input = toLines({ partition: 2, key: "k", value: "v" });
       const { code, err } = await run(
         "produce --topic copy --json-input",
         input,
       );
-      assert.equal(code, 0);
-      assert.match(err, /"partition" is ignored.*--keep-partitions/);
+      assert.equal(code, 1);
+      assert.match(err, /"partition" without .*--keep-partitions/);
+      const exported = toLines({
+        partition: 2,
+        offset: 0,
+        key: "k",
+        value: "",
+      });
+      const copied = await run("produce --topic copy --json-input", exported);
+      assert.equal(copied.code, 0);
       assert.equal(
         (await run("produce --json-input --keep-partitions", input)).code,
         2,

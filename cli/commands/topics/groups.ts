@@ -39,7 +39,7 @@ import {
   readMode,
   throwIfRefused,
 } from "../../shared/plan.ts";
-import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
+import { printEscaped, printJson } from "../../terminal/output.ts";
 import { parseDurationMs, parseKeyValue, parseText } from "../../text/units.ts";
 import { changeCursor, deleteCursor, moveCursor } from "../logs/cursors.ts";
 import {
@@ -143,7 +143,7 @@ function describeCommand(): AnyCommand {
     const skewMs = await checkAges(options, [reported.lag]);
     const group = boundGroupAges(reported, skewMs);
     if (values.topic !== undefined && !("kind" in group)) {
-      printNotice("--topic has no effect on a consumer group");
+      cmd.error("--topic has no effect on a consumer group: omit it");
     }
     if (options.json) return printJson(toJson(group));
     const view = {

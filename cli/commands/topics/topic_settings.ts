@@ -3,6 +3,7 @@ import {
   COMPACTION_DURATIONS,
   LOG_SETTINGS,
 } from "../../../core/cluster/logs/setting_table.ts";
+import { findIgnoredConfigs } from "../../../core/cluster/logs/ignored_configs.ts";
 import { validateLabels } from "../../../core/cluster/logs/setting_rules.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -84,6 +85,28 @@ export function toTopicChanges(
     else result.configs.set(key, value);
   }
   return { configs: Object.fromEntries(result.configs), unset: result.unset };
+}
+
+/** Returns the keys to which --retention-age and --retention-bytes give a limit. */
+export function listLimitKeys(
+  { retentionAge, retentionBytes }: OptionsOf<typeof topicSettingOptions>,
+): string[] {
+  return [
+    ...Number.isFinite(retentionAge) ? [LOG_SETTINGS.retentionMs.kafkaKey] : [],
+    ...Number.isFinite(retentionBytes)
+      ? [LOG_SETTINGS.retentionBytes.kafkaKey]
+      : [],
+  ];
+}
+
+/** Throws `invalid_argument` if one of `keys` would have no effect in a configuration. */
+export function checkKeysApply(
+  keys: readonly string[],
+  configs: Configs,
+): void {
+  const [reason] = findIgnoredConfigs(keys, configs);
+  if (reason === undefined) return;
+  throw new ProglogError("invalid_argument", `Nothing was changed: ${reason}`);
 }
 
 /** Reports whether the options set the age limit, or return it to its default. */

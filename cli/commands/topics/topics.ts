@@ -74,7 +74,9 @@ import {
 import {
   affectsCompaction,
   changesAgeLimit,
+  checkKeysApply,
   isCompacted,
+  listLimitKeys,
   readLabels,
   topicSettingOptions,
   toTopicChanges,
@@ -150,6 +152,7 @@ function createCommand(): AnyCommand {
     addClientOptions(addOptions(command, topicSettingOptions())),
   ).action(async (name, values, cmd) => {
     const { configs } = toTopicChanges(values);
+    checkKeysApply(listLimitKeys(values), configs);
     const labels = readLabels(values);
     const settings = { partitionCount: values.partitions, configs };
     const options = readClientOptions(cmd);
@@ -286,6 +289,11 @@ function setCommand(): AnyCommand {
       name: string,
       { step }: Execution,
     ) => {
+      const limitKeys = listLimitKeys(values);
+      if (limitKeys.length > 0) {
+        const { topic } = await client.topics.set(name, changes, "dry_run");
+        checkKeysApply(limitKeys, topic.configs);
+      }
       const result = await step<ChangedTopic>(
         `topic ${name}`,
         (mode) =>

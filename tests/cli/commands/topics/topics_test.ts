@@ -66,9 +66,14 @@ Deno.test("proglog topics changes all partitions of a topic", async (t) => {
     }
   });
 
-  await t.step("create warns about a limit that has no effect", async () => {
-    const { err } = await run("topics create u --compact --retention-age 1d");
-    assert.match(err, /retention\.ms has no effect/);
+  await t.step("a limit that would have no effect is refused", async () => {
+    const created = await run("topics create u --compact --retention-age 1d");
+    assert.equal((await run("topics create u --compact")).code, 0);
+    const changed = await run("topics set u --retention-age 1d --yes");
+    for (const { code, err } of [created, changed]) {
+      assert.equal(code, 1);
+      assert.match(err, /retention\.ms has no effect/);
+    }
   });
 
   await t.step(

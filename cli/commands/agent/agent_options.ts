@@ -140,7 +140,7 @@ function nodeOptions(env: Environment) {
     .addOption(
       valueOption(
         "--rpc-addr <host:port>",
-        "listen address for clients and peers; overrides --rpc-port and the host of --bind-addr",
+        "listen address for clients and peers; replaces --rpc-port and the host of --bind-addr",
         parseHostPort,
       ),
     )
@@ -564,6 +564,10 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
   const bindAddress: Endpoint = values.bindAddr;
   const rpcAddress: Endpoint = values.rpcAddr ??
     { host: bindAddress.host, port: values.rpcPort };
+  const hasPortFlag = optionSource(command, "rpcPort") === "cli";
+  if (hasPortFlag && rpcAddress.port !== values.rpcPort) {
+    command.error("--rpc-port has no effect: --rpc-addr names another port");
+  }
   const advertiseAddress: Endpoint | undefined = values.advertiseAddr;
   const advertiseRpcAddress: Endpoint | undefined = values.advertiseRpcAddr ??
     deriveAdvertisedRpcAddress(advertiseAddress, rpcAddress);

@@ -403,6 +403,10 @@ Deno.test("applySettings() rejects unexpanded shell syntax and suggests the corr
       { args: ["--data-dir=~/x"] },
       /--data-dir begins with "~", .*: use \/home\/u\/x$/,
     ],
+    [
+      { args: ["--rpc-port", "1", "--rpc-addr", "127.0.0.1:2"] },
+      /--rpc-port has no effect/,
+    ],
     [{ args: ["--data-dir", ""] }, /--data-dir is empty$/],
     [{ args: ["--node-name=$(POD_NAME)"] }, /has \$\(POD_NAME\), which only/],
     [{ file: "data-dir: ~/x" }, /the key data-dir in FILE begins with "~"/],

@@ -33,7 +33,7 @@ Deno.test("produce reports ignored stdin, does not read that of a loop, and stor
     const script of [
       '"$@" produce orders',
       'cat file | "$@" produce orders',
-      'f() { "$@" produce orders; :; }; cat file | f "$@"',
+      'f() { "$@" produce orders && :; }; cat file | f "$@"',
     ]
   ) await run(script, /it names a topic.*--topic orders/, 1);
   assert.deepEqual(await cluster.values("default"), [

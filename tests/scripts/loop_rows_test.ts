@@ -23,6 +23,8 @@ const IMPLEMENTATION = [
 ];
 /** The files that classify an error as an outage, but do not wait for its end. */
 const CLASSIFIERS = ["cli/commands/backup/disturbances.ts"];
+/** The files that wait only for one request, within the timeout of a short command. */
+const SHORT_WAITS = ["cli/commands/records/produce_input.ts"];
 /** The options that keep a command running. */
 const LOOP_OPTIONS = ["--follow", "--exec"];
 
@@ -35,6 +37,7 @@ Deno.test("every file that waits for outages belongs to a row", () => {
   const listed = [
     ...IMPLEMENTATION,
     ...CLASSIFIERS,
+    ...SHORT_WAITS,
     ...LOOPS.flatMap(({ files }) => files),
   ];
   assert.deepEqual(users.filter((path) => !listed.includes(path)), []);

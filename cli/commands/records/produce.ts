@@ -14,6 +14,7 @@ import {
   addOptions,
   type AnyCommand,
   Argument,
+  Command,
   type CommandWith,
   Option,
   type OptionsOf,
@@ -119,7 +120,7 @@ Following a file:
   ));
   const producer = addOptions(
     addOptions(addClientOptions(command), recordOptions()),
-    onceOptions(),
+    addOptions(onceOptions(), followOptions()),
   )
     .addOption(logOption().default("default"))
     .addOption(
@@ -128,30 +129,6 @@ Following a file:
       ),
     )
     .addOption(partitionOption("with --topic: partition of all records"))
-    .addOption(
-      commandLineOnly(
-        new Option(
-          "--follow <file>",
-          "follow a log file and append each line exactly once, across rotations and restarts",
-        ).conflicts(["file", "jsonInput", "jsonBase64"]),
-      ),
-    )
-    .addOption(
-      commandLineOnly(
-        new Option(
-          "--skip-invalid",
-          "with --follow: skip lines that are too large and rotated files that are not text, instead of stopping",
-        ),
-      ),
-    )
-    .addOption(
-      commandLineOnly(
-        new Option(
-          "--allow-repeats",
-          "with --follow: continue even if the topic may already have some of the lines",
-        ),
-      ),
-    )
     .addOption(
       commandLineOnly(
         new Option(
@@ -191,6 +168,35 @@ Following a file:
       ),
     );
   return addOptions(addRegistryOptions(producer), schemaOptions());
+}
+
+/** Declares the options that follow a file. */
+function followOptions() {
+  return new Command()
+    .addOption(
+      commandLineOnly(
+        new Option(
+          "--follow <file>",
+          "follow a log file and append each line exactly once, across rotations and restarts",
+        ).conflicts(["file", "jsonInput", "jsonBase64"]),
+      ),
+    )
+    .addOption(
+      commandLineOnly(
+        new Option(
+          "--skip-invalid",
+          "with --follow: skip lines that are too large and rotated files that are not text, instead of stopping",
+        ),
+      ),
+    )
+    .addOption(
+      commandLineOnly(
+        new Option(
+          "--allow-repeats",
+          "with --follow: continue even if the topic may already have some of the lines",
+        ),
+      ),
+    );
 }
 
 /** Declares the options that append the input only once, which use transactions. */

@@ -53,6 +53,16 @@ export interface ConsumeRange extends LogSelector {
    */
   readonly offset?: WholeNumber;
   /**
+   * Whether to start at `offset` even if compaction has removed later tombstones. By
+   * default that fails, because a reader that resumes there would keep deleted keys.
+   */
+  readonly allowMissedDeletions?: boolean;
+  /**
+   * The `cleanOffset` of the last batch before `offset`. With it, a reader that was
+   * interrupted fails only for a tombstone whose value it may have read.
+   */
+  readonly cleanOffset?: WholeNumber | undefined;
+  /**
    * Whether to wait for new records at the end of the log. Defaults to false.
    */
   readonly follow?: boolean;
@@ -112,6 +122,8 @@ export const RANGE_CHECKS = {
   ...SELECTOR_CHECKS,
   start: optional(oneOf(STARTS)),
   offset: optional(wholeNumber),
+  allowMissedDeletions: optional(flag),
+  cleanOffset: optional(wholeNumber),
   follow: optional(flag),
   reconnectTimeoutMs: optional(limit),
   consistency: optional(oneOf(CONSISTENCIES)),
@@ -140,6 +152,8 @@ export interface ConsumeOptions extends RetryEnvironment {
   readonly log: string;
   readonly start: Start;
   readonly offset: number;
+  readonly allowMissedDeletions?: boolean | undefined;
+  readonly cleanOffset?: number | undefined;
   readonly consistency: Consistency;
   readonly follow: boolean;
   readonly batchBytesMax: number;
@@ -168,6 +182,10 @@ interface ConsumerProgress {
    * name.
    */
   logId: number | undefined;
+  /** Whether the next request must fail if a tombstone after `offset` is gone. */
+  needsDeletions: boolean;
+  /** The offset below which the consumer needs no tombstone, if it is known. */
+  cleanOffset: number | undefined;
 }
 
 const CONSUME_STREAM_PATH = "/log.v1.Log/ConsumeStream";
@@ -184,6 +202,8 @@ export async function* consumeBatches(
     stableOffset: 0,
     hasStarted: false,
     logId: undefined,
+    needsDeletions: !options.allowMissedDeletions,
+    cleanOffset: options.cleanOffset,
   };
   const callOptions = options.signal === undefined
     ? {}
@@ -207,12 +227,16 @@ export async function* consumeBatches(
         checkOrder(batch, progress);
         if (options.follow && batch.count === 0) retry.recordEmptyResponse();
         else retry.recordSuccess();
+        noteCleanOffset(progress, batch);
         if (!progress.hasStarted) options.onStart?.(batch.baseOffset);
         progress.hasStarted = true;
         if (options.follow) {
           options.incompleteReads.advance(options.log, offsetAfter(batch));
         } else withheldCount ??= recordRead(batch, options);
-        if (batch.count > 0) yield batch;
+        const { cleanOffset } = progress;
+        if (batch.count > 0) {
+          yield cleanOffset === undefined ? batch : { ...batch, cleanOffset };
+        }
         advance(progress, batch);
       }
       // The first server determines the end offset. If a later stream ends
@@ -272,6 +296,16 @@ function filterByKey(
   };
 }
 
+/** Keeps the clean offset that the first response of each stream has, if the log can have gaps. */
+function noteCleanOffset(
+  progress: ConsumerProgress,
+  { cleanOffset }: ConsumeBatch,
+): void {
+  if (progress.hasStarted && cleanOffset === undefined) return;
+  progress.cleanOffset = cleanOffset;
+  progress.needsDeletions = cleanOffset !== undefined;
+}
+
 function advance(progress: ConsumerProgress, batch: ConsumeBatch): void {
   if (progress.stableOffset === 0) progress.stableOffset = batch.nextOffset;
   progress.logId ??= batch.logId;
@@ -280,7 +314,9 @@ function advance(progress: ConsumerProgress, batch: ConsumeBatch): void {
 }
 
 function encodeRequest(
-  { start, offset, logId }: Readonly<ConsumerProgress>,
+  { start, offset, logId, needsDeletions, cleanOffset }: Readonly<
+    ConsumerProgress
+  >,
   options: ConsumeOptions,
 ): Uint8Array {
   return encodeConsumeRequest({
@@ -292,6 +328,8 @@ function encodeRequest(
     appendTimes: options.appendTimes,
     key: options.key,
     acceptsGaps: true,
+    needsDeletions,
+    cleanOffset,
     stopsAtEnd: !options.follow,
     consistency: options.consistency,
   });

@@ -52,6 +52,7 @@ export interface TopicRange extends
   Pick<
     ConsumeRange,
     | "start"
+    | "allowMissedDeletions"
     | "follow"
     | "reconnectTimeoutMs"
     | "consistency"
@@ -97,6 +98,7 @@ const RECORD_RESULTS: readonly ResultShape[] = [
 const TOPIC_RANGE_CHECKS = {
   start: RANGE_CHECKS.start,
   offset: RANGE_CHECKS.offset,
+  allowMissedDeletions: RANGE_CHECKS.allowMissedDeletions,
   follow: RANGE_CHECKS.follow,
   reconnectTimeoutMs: RANGE_CHECKS.reconnectTimeoutMs,
   consistency: RANGE_CHECKS.consistency,
@@ -253,6 +255,7 @@ class Fetcher {
       consistency,
       stopsAtEnd: !follow,
       skipsDeleted: false,
+      needsDeletions: !range.allowMissedDeletions,
       isOffsetsOnly: false,
       expectId: range.topicId,
     };

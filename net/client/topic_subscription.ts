@@ -376,6 +376,7 @@ export class TopicSubscription
     }
     await this.#checkNoGroupMembers();
     const [first, ...others] = await findStartOffsets(this.#deps, {
+      allowMissedDeletions: true,
       start,
       offset,
       consistency: "linearizable",
@@ -518,6 +519,8 @@ export class TopicSubscription
       return await changed.promise;
     }
     const pages = readTopic(this.#deps, {
+      // The cursor keeps the tombstones that it needs.
+      allowMissedDeletions: true,
       offsets,
       partitions: offsets.map(({ partition }) => partition),
       follow: true,

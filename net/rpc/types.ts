@@ -117,6 +117,10 @@ export interface FetchRequest {
    * reading batches of a compacted log fails.
    */
   readonly acceptsGaps?: boolean;
+  /** Whether the reader has the records before `offset`, and needs every later deletion. */
+  readonly needsDeletions?: boolean | undefined;
+  /** The clean offset from the reader's previous call. */
+  readonly cleanOffset?: number | undefined;
 }
 
 /** The offsets of a batch that covers more offsets than it has records. */
@@ -173,6 +177,7 @@ export interface TopicFetchRequest {
   readonly consistency: Consistency;
   readonly stopsAtEnd: boolean;
   readonly skipsDeleted: boolean;
+  readonly needsDeletions: boolean;
   readonly isOffsetsOnly: boolean;
   /** The ID that the topic must have. If it is undefined, any topic is accepted. */
   readonly expectId: number | undefined;

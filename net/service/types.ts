@@ -216,6 +216,8 @@ export interface FetchResponse {
   readonly stableOffset: number;
   /** The number of withheld offsets. See ConsumeResponse in log.proto. */
   readonly withheldCount?: number;
+  /** The offset below which the reader needs no tombstone. See missed_deletions.ts. */
+  readonly cleanOffset?: number;
   /** The ID of the log. Undefined for the default log. */
   readonly logId: number | undefined;
   /** Whether the buffer is from `Call.buffers`, to which the adapter must return it. */

@@ -25,6 +25,7 @@ import {
 } from "./copy_side.ts";
 import { type CopyTarget, halve, isWithheldError } from "./copy_target.ts";
 import { openTarget, type TargetOrigin } from "./open_target.ts";
+import { missedDeletionError } from "./missed_deletions.ts";
 import { allowsGaps, isCopyOf, readRecord } from "./same_offsets.ts";
 import { type OutageOptions, retryOutages } from "./outages.ts";
 import { DeltaExpander, readSourceProducers } from "./stream_deltas.ts";
@@ -304,6 +305,13 @@ export class LogCopy {
       const isTrimmed = code === "offset_out_of_range" &&
         lowestOffset > target.nextSourceOffset;
       if (isTrimmed) return "position_changed";
+      if (error.details["kind"] === "missed_deletion") {
+        throw missedDeletionError(
+          this.#options.source.log,
+          target.nextSourceOffset,
+          error,
+        );
+      }
       throw error;
     }
   }
@@ -323,6 +331,7 @@ export class LogCopy {
     const batches = client.consume({
       log,
       offset,
+      cleanOffset: target.cleanOffset,
       follow,
       signal: AbortSignal.any([options.signal, readController.signal]),
       consistency: "linearizable",
@@ -335,6 +344,7 @@ export class LogCopy {
         // original source log when the records were read.
         const { labels } = await this.#checkLogIds(target);
         if (group.length > 0) {
+          await target.saveCleanOffset(group.at(-1)!);
           const result = await this.#append(
             target,
             STREAM_TYPE_LABEL in labels ? await expander.expand(group) : group,

@@ -52,6 +52,8 @@ export interface CopyPosition {
   readonly createdMs: number | undefined;
   /** Whether the records have the same offsets in both logs. */
   readonly keepsOffsets: boolean;
+  /** The offset below which the copy needs no tombstone of the source, once it has read. */
+  readonly cleanOffset?: number | undefined;
 }
 
 /**
@@ -83,7 +85,10 @@ function isPositionLabel(label: string): boolean {
 export function formatPosition(position: Omit<CopyPosition, "source">): string {
   const { nextSourceOffset, endOffset, createdMs, keepsOffsets } = position;
   const mode = keepsOffsets ? KEEPS_OFFSETS : [];
-  return [nextSourceOffset, endOffset, createdMs ?? [], mode].flat().join(" ");
+  const origin = createdMs === undefined
+    ? []
+    : [createdMs, position.cleanOffset ?? []];
+  return [nextSourceOffset, endOffset, origin, mode].flat(2).join(" ");
 }
 
 /** Returns the positions of all copies into a log. */
@@ -93,7 +98,7 @@ export function readPositions(
   return Object.entries(labels).filter(([label]) => isPositionLabel(label))
     .map(([label, text]) => {
       const words = text.split(" ");
-      const [next = 0, endOffset = 0, createdMs] = words
+      const [next = 0, endOffset = 0, createdMs, cleanOffset] = words
         .filter((word) => word !== KEEPS_OFFSETS).map(Number);
       return {
         source: label.slice(POSITION_LABEL_PREFIX.length),
@@ -101,6 +106,7 @@ export function readPositions(
         endOffset,
         createdMs,
         keepsOffsets: words.includes(KEEPS_OFFSETS),
+        ...(cleanOffset !== undefined && { cleanOffset }),
       };
     });
 }
@@ -120,6 +126,7 @@ export class CopyTarget {
   readonly #sourceCreatedMs: number | undefined;
   #endOffset: number;
   #nextSourceOffset: number;
+  #cleanOffset: number | undefined;
   /** The value of the position label, if this object wrote it. */
   #savedLabelValue: string | undefined;
   /**
@@ -135,6 +142,7 @@ export class CopyTarget {
     this.#sourceCreatedMs = position.createdMs;
     this.#endOffset = position.endOffset;
     this.#nextSourceOffset = position.nextSourceOffset;
+    this.#cleanOffset = position.cleanOffset;
   }
 
   /** Starts a new copy at the end of the target, and stores its position. */
@@ -161,6 +169,18 @@ export class CopyTarget {
   /** The first source offset that is not copied. */
   get nextSourceOffset(): number {
     return this.#nextSourceOffset;
+  }
+
+  /** The offset below which the copy needs no tombstone of the source, if it is known. */
+  get cleanOffset(): number | undefined {
+    return this.#cleanOffset;
+  }
+
+  /** Stores the clean offset of a batch of the source. Call it before the batch is appended. */
+  async saveCleanOffset({ cleanOffset }: ConsumeBatch): Promise<void> {
+    if (cleanOffset === undefined || cleanOffset === this.#cleanOffset) return;
+    this.#cleanOffset = cleanOffset;
+    await this.savePosition();
   }
 
   /** The last known end offset of the target. */
@@ -320,6 +340,7 @@ export class CopyTarget {
       endOffset: this.#endOffset,
       createdMs: this.#sourceCreatedMs,
       keepsOffsets: this.keepsOffsets,
+      cleanOffset: this.#cleanOffset,
     });
     if (position === this.#savedLabelValue) return;
     // Check the log's ID first, so that the label is not written to another log
@@ -371,7 +392,12 @@ export class CopyTarget {
     const { client, log } = this.#target;
     let scannedOffset = start;
     let nextSourceOffset: number | undefined;
-    const range = { log, offset: start, consistency: "linearizable" } as const;
+    const range = {
+      log,
+      offset: start,
+      consistency: "linearizable",
+      allowMissedDeletions: true,
+    } as const;
     for await (const batch of client.consume(range)) {
       scannedOffset = offsetAfter(batch);
       nextSourceOffset = findCheckpoint(batch.records, this.#sourceId) ??

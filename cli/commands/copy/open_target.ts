@@ -8,6 +8,7 @@ import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import type { CursorPosition, LogInfo } from "../../../net/client/mod.ts";
 import { type CopySide, type DescribedSide, findLog } from "./copy_side.ts";
 import { CopyTarget, readPositions } from "./copy_target.ts";
+import { checkRestoredGaps } from "./missed_deletions.ts";
 import { allowsGaps, isCopyOf, readRecord } from "./same_offsets.ts";
 import { streamLabels } from "./stream_metadata.ts";
 import { createConfiguredLog } from "./target_configs.ts";
@@ -75,7 +76,10 @@ export async function openTarget(
       `${target.log} has records from another source; those of ${source.log} follow them`,
     );
   }
-  if (restoredOffset !== undefined) warnOfIgnoredStart(options, restoredOffset);
+  if (restoredOffset !== undefined) {
+    await checkRestoredGaps(source, restoredOffset);
+    warnOfIgnoredStart(options, restoredOffset);
+  }
   const next = restoredOffset ?? await resolveStart(source, start);
   const labels = streamLabels(source.info.labels, next);
   if (info.nextOffset === 0 && Object.keys(labels).length > 0) {
@@ -93,6 +97,9 @@ export async function openTarget(
     ...identity,
     nextSourceOffset: next,
     keepsOffsets,
+    // The source lowers this to its own clean offset, which suits a new reader.
+    ...(restoredOffset === undefined && allowsGaps(source.info) &&
+      { cleanOffset: source.info.nextOffset }),
   });
 }
 
@@ -166,6 +173,7 @@ async function resolveStart(
     ...start,
     log,
     follow: true,
+    allowMissedDeletions: true,
     consistency: "linearizable",
     signal: stop.signal,
     onStart: (offset) => {

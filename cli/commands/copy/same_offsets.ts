@@ -73,6 +73,7 @@ export async function readRecord(
     log,
     offset,
     batchBytesMax: 1,
+    allowMissedDeletions: true,
     consistency: "linearizable",
   });
   for await (const batch of batches) return findRecord(batch, offset);

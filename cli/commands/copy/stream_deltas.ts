@@ -98,6 +98,7 @@ export async function readSourceProducers(
       log,
       offset: from,
       batchBytesMax: bytesMax,
+      allowMissedDeletions: true,
       consistency: "linearizable",
     });
     for await (const batch of batches) return batch;

@@ -36,7 +36,8 @@ export async function* followLogUntil(
     client.consume({
       ...range,
       ...options,
-      ...(offset !== undefined && { start: "offset", offset }),
+      ...(offset !== undefined &&
+        { start: "offset", offset, allowMissedDeletions: true }),
       onStart: (startOffset) => {
         offset = startOffset;
         options.onStart?.();
@@ -65,6 +66,8 @@ export async function* followTopicUntil(
       // This position applies only to partitions that were added meanwhile.
       start: "earliest",
       offset: 0,
+      // The search for the start offsets has checked them.
+      allowMissedDeletions: true,
       offsets: Array.from(
         offsets,
         ([partition, offset]) => ({ partition, offset }),

@@ -41,8 +41,8 @@ import {
   decodeConsumeRequest,
   encodeConsumeHead,
   encodeConsumeRecord,
+  encodeFirstFields,
   encodeSelection,
-  encodeWithheldCount,
   prependConsumeHead,
 } from "../../rpc/log_messages.ts";
 import { encode, methodPath } from "../../rpc/protobuf.ts";
@@ -185,20 +185,19 @@ function sendBatch(
 
 /** Reports whether a response has fields that do not fit in front of its records. */
 function hasTrailingFields(
-  { selection, withheldCount }: FetchResponse,
+  { selection, withheldCount, cleanOffset }: FetchResponse,
 ): boolean {
-  return selection !== undefined || withheldCount !== undefined;
+  return selection !== undefined || withheldCount !== undefined ||
+    cleanOffset !== undefined;
 }
 
-function encodeWithTrailingFields(
-  { batch, stableOffset: nextOffset, logId, selection, withheldCount = 0 }:
-    FetchResponse,
-): Uint8Array {
+function encodeWithTrailingFields(response: FetchResponse): Uint8Array {
+  const { batch, stableOffset: nextOffset, logId, selection } = response;
   return concatBytes([
     encodeConsumeHead({ ...batch, nextOffset, logId }),
     batchRecords(batch),
     selection === undefined ? EMPTY_BYTES : encodeSelection(selection),
-    encodeWithheldCount(withheldCount),
+    encodeFirstFields(response),
   ]);
 }
 

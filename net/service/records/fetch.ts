@@ -34,6 +34,7 @@ import {
   splitBatch,
   splitRecords,
 } from "./record_batch.ts";
+import { checkDeletionsKept, findCleanOffset } from "./missed_deletions.ts";
 import { findTailOffset } from "./tail_search.ts";
 import { searchRestoredTime } from "./restored_times.ts";
 
@@ -60,6 +61,8 @@ export interface ReadBatchOptions {
   readonly buffers?: BufferSource | undefined;
   /** Whether the result may skip offsets. If not, a compacted log is an error. */
   readonly acceptsGaps?: boolean;
+  /** The result of `findCleanOffset`, for a reader whose position no cursor stores. */
+  readonly cleanOffset?: number | undefined;
 }
 
 /**
@@ -87,6 +90,14 @@ export async function fetchBatch(
     access.check();
     const from = resolveStart(log, position);
     if (isCold(from)) return from;
+    const cleanOffset = findRequestCleanOffset(log, request);
+    const respond = (batch: RecordBatch, selection?: Selection) => ({
+      ...toResponse(log, batch, selection),
+      ...getFirstFields(log, {
+        withheldCount: countWithheld(log),
+        cleanOffset,
+      }),
+    });
     // A request for one record costs little more than any other.
     const unreadCount = request.batchBytesMax === 0
       ? 1
@@ -99,22 +110,23 @@ export async function fetchBatch(
         end: NO_END,
         call,
         acceptsGaps: canReadGaps(request),
+        cleanOffset,
       });
     if (isCold(chunk)) return chunk;
     if (chunk === undefined || chunk.count === 0) {
       if (request.batchBytesMax === 0 || from >= log.endOffset) {
         throw outOfRangeError(log, from);
       }
-      if (chunk === undefined) return toUnaryResponse(log, emptyBatch(from));
+      if (chunk === undefined) return respond(emptyBatch(from));
       const gap = coverGap({ from, end: chunk.baseOffset });
-      return toUnaryResponse(log, gap.batch, gap.selection);
+      return respond(gap.batch, gap.selection);
     }
     if (request.batchBytesMax === 0) {
       const [record = chunk] = splitRecords(chunk);
       return toResponse(log, record);
     }
     const [first] = coverGaps(splitBatch(chunk, Infinity), from);
-    return toUnaryResponse(log, first?.batch ?? chunk, first?.selection);
+    return respond(first?.batch ?? chunk, first?.selection);
   });
 }
 
@@ -177,15 +189,30 @@ export function toResponse(
   return selection === undefined ? response : { ...response, selection };
 }
 
-/** Like `toResponse`, and also reports withheld records. */
-function toUnaryResponse(
+/** Returns the offset below which the reader of a request needs no tombstone. */
+export function findRequestCleanOffset(
   log: ServedLog,
-  batch: RecordBatch,
-  selection?: Selection,
-): FetchResponse {
-  const response = toResponse(log, batch, selection);
-  const withheldCount = countWithheld(log);
-  return withheldCount > 0 ? { ...response, withheldCount } : response;
+  { start, offset, needsDeletions, cleanOffset }: FetchRequest,
+): number {
+  return findCleanOffset(log, {
+    offset,
+    needsDeletions: needsDeletions && start === "offset",
+    cleanOffset,
+  });
+}
+
+/** The fields that only the first batch of a call has. */
+export type FirstFields = Pick<FetchResponse, "withheldCount" | "cleanOffset">;
+
+/** Returns those of the first fields that apply to a log. */
+export function getFirstFields(
+  log: ServedLog,
+  { withheldCount, cleanOffset }: Required<FirstFields>,
+): FirstFields {
+  return {
+    ...(withheldCount > 0 && { withheldCount }),
+    ...(log.mayHaveGaps && { cleanOffset }),
+  };
 }
 
 /**
@@ -302,10 +329,13 @@ export function readBatch(
   log: ServedLog,
   request: ReadBatchOptions,
 ): RecordBatch | undefined | Cold {
-  const { bytesMax, from, end, appendTimes = "first" } = request;
+  const { bytesMax, from, end, cleanOffset, appendTimes = "first" } = request;
   const { recordsMax = Infinity } = request.call;
   const { mayHaveGaps } = log;
   if (from < log.lowestOffset) throw outOfRangeError(log, from);
+  if (mayHaveGaps && cleanOffset !== undefined) {
+    checkDeletionsKept(log, { offset: from, cleanOffset });
+  }
   const chunk = log.read({
     offset: from,
     bytesMax: Math.min(bytesMax, CONSUME_BATCH_BYTES_MAX),

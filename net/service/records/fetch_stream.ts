@@ -31,6 +31,9 @@ import type {
 } from "../types.ts";
 import {
   canReadGaps,
+  findRequestCleanOffset,
+  type FirstFields,
+  getFirstFields,
   keyFilterError,
   NO_END,
   openForReading,
@@ -66,6 +69,8 @@ interface StreamState extends FetchChannel, ReadableLog {
   readonly call: Call;
   readonly waiter: AppendWaiter;
   readonly access: ReadAccess;
+  /** The offset below which the reader needs no tombstone. */
+  readonly cleanOffset: number;
 }
 
 /** Sends records until the call ends or, if requested, the end of the log is reached. */
@@ -86,22 +91,31 @@ export async function fetchStream(
   const access = new ReadAccess(readableLog.raftGroup, readableLog.name, call);
   const stopWatch = access.watch((error) => waiter.fail(error));
   const { log } = readableLog;
-  const withheldSink = stopsAtTransaction(log, request)
-    ? new WithheldSink(sink, log)
-    : undefined;
+  const cleanOffset = findRequestCleanOffset(log, request);
+  const withheldCount = stopsAtTransaction(log, request)
+    ? countWithheld(log)
+    : 0;
+  const firstSink =
+    request.batchBytesMax > 0 && (withheldCount > 0 || log.mayHaveGaps)
+      ? new FirstResponseSink(sink, {
+        ...getFirstFields(log, { withheldCount, cleanOffset }),
+        ...(withheldCount > 0 && { stableOffset: log.stableOffset }),
+      })
+      : undefined;
   try {
     const position = await sendRecords({
       raftGroup: readableLog.raftGroup,
       name: readableLog.name,
       log,
       request,
-      sink: withheldSink ?? sink,
+      sink: firstSink ?? sink,
       call,
       waiter,
       access,
+      cleanOffset,
     });
-    if (withheldSink?.hasReported === false) {
-      withheldSink.send(toResponse(log, emptyBatch(position)));
+    if (withheldCount > 0 && firstSink?.hasReported === false) {
+      firstSink.send(toResponse(log, emptyBatch(position)));
     }
   } finally {
     stopWatch();
@@ -170,6 +184,7 @@ async function sendRecords(stream: StreamState): Promise<Offset> {
             call,
             buffers,
             acceptsGaps,
+            cleanOffset: stream.cleanOffset,
           });
       },
     );
@@ -338,22 +353,21 @@ export function leaderlessError(
   );
 }
 
-/**
- * A sink that tells the reader that the stream stops at an open transaction. It
- * adds the number of withheld records to the first response, so that a reader that
- * stops early gets it too. The number is from the start of the stream, which does
- * not continue if the transaction ends in the meantime.
- */
-class WithheldSink implements Sink<FetchResponse> {
-  readonly #sink: Sink<FetchResponse>;
-  #report: Pick<FetchResponse, "stableOffset" | "withheldCount"> | undefined;
+/** The fields that a `FirstResponseSink` adds. */
+type Report = FirstFields & { readonly stableOffset?: number };
 
-  constructor(sink: Sink<FetchResponse>, log: ServedLog) {
+/**
+ * A sink that adds fields to the first response, so that a reader that stops early
+ * gets them too. They are from the start of the stream, which does not continue if
+ * a transaction ends in the meantime.
+ */
+class FirstResponseSink implements Sink<FetchResponse> {
+  readonly #sink: Sink<FetchResponse>;
+  #report: Report | undefined;
+
+  constructor(sink: Sink<FetchResponse>, report: Report) {
     this.#sink = sink;
-    this.#report = {
-      stableOffset: log.stableOffset,
-      withheldCount: countWithheld(log),
-    };
+    this.#report = report;
   }
 
   /** Whether the first response has been sent. */

@@ -21,6 +21,7 @@ import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { EncodedTopicRecord } from "../../rpc/types.ts";
 import { readBatch } from "../records/fetch.ts";
 import { extendEnd } from "../records/gaps.ts";
+import { findCleanOffset } from "../records/missed_deletions.ts";
 import { batchRecords, emptyBatch } from "../records/record_batch.ts";
 import type { ServedLog } from "../replica.ts";
 import type { RecordBatch } from "../types.ts";
@@ -94,6 +95,11 @@ export class Merge {
     this.#options = options;
     for (const position of options.positions) {
       const log = options.getLog(position.partition);
+      position.cleanOffset = findCleanOffset(log, {
+        offset: position.offset,
+        needsDeletions: position.cleanOffset !== undefined,
+        cleanOffset: position.cleanOffset,
+      });
       const endOffset = extendEnd(
         log,
         offset(Math.min(position.endOffset, log.stableOffset)),
@@ -205,7 +211,8 @@ export class Merge {
   /** Returns a copy of the next records, or an empty batch that ends a gap. */
   #read(source: Source, bytesMax: number): RecordBatch | Cold {
     const { position, log } = source;
-    const { recordsMax, buffers, topic, readAdmission } = this.#options;
+    const { recordsMax, buffers, topic, readAdmission, skipsDeleted } =
+      this.#options;
     if (position.offset < log.lowestOffset) return this.#skipDeleted(source);
     const shareBytes = Math.max(READ_BYTES_MIN, bytesMax / this.#heap.size);
     const batch = readBatch(log, {
@@ -216,6 +223,7 @@ export class Merge {
       ),
       appendTimes: "all",
       acceptsGaps: true,
+      cleanOffset: skipsDeleted ? undefined : position.cleanOffset,
       call: { recordsMax: recordsMax - this.records.length, readAdmission },
       buffers,
     });

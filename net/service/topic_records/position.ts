@@ -3,7 +3,8 @@
  * back. A server keeps no state between requests. The token is base64 of:
  * ```
  * version | flags | cluster | topic ID | partition count | last log ID | base time
- *   | count x { [skipped partitions] | offset | [unread offsets] | time } | CRC-32
+ *   | count x { [skipped partitions] | offset | [unread offsets] | time
+ *   | [offsets up to the clean offset] } | CRC-32
  * ```
  * The cluster and the checksum have 4 bytes, and all other fields are varints.
  */
@@ -16,6 +17,9 @@ import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
 const VERSION = 1;
 const SELECTIVE_FLAG = 1;
 const STOPS_AT_END_FLAG = 2;
+/** The clean offsets are known. Without the next flag, no reader is before its clean offset. */
+const KNOWS_CLEAN_FLAG = 4;
+const BEFORE_CLEAN_FLAG = 8;
 const CHECKSUM_BYTES = 4;
 
 /** The progress of a reader in one partition. */
@@ -30,6 +34,8 @@ export interface PartitionPosition {
    * It lets a request skip the partitions whose turn has not come.
    */
   timeMs: number;
+  /** The offset below which the reader needs no tombstone, once it is known. */
+  cleanOffset?: number | undefined;
 }
 
 /** The progress of a reader in a topic. */
@@ -54,10 +60,18 @@ export function encodePosition(position: TopicPosition): string {
     (max, { timeMs }) => Math.max(max, timeMs),
     0,
   );
+  const knowsClean = partitions.every(({ offset, cleanOffset }) =>
+    cleanOffset !== undefined || offset === 0
+  );
+  const isBeforeClean = partitions.some(({ offset, cleanOffset = 0 }) =>
+    offset < cleanOffset
+  );
   const writer = new ByteWriter();
   writer.varint(VERSION);
   writer.varint(
-    (isSelective ? SELECTIVE_FLAG : 0) | (stopsAtEnd ? STOPS_AT_END_FLAG : 0),
+    (isSelective ? SELECTIVE_FLAG : 0) | (stopsAtEnd ? STOPS_AT_END_FLAG : 0) |
+      (knowsClean ? KNOWS_CLEAN_FLAG : 0) |
+      (isBeforeClean ? BEFORE_CLEAN_FLAG : 0),
   );
   writer.u32(position.cluster);
   writer.varint(position.topicId);
@@ -66,12 +80,16 @@ export function encodePosition(position: TopicPosition): string {
   writer.varint(baseMs);
   writer.varint(partitions.length);
   let nextPartition = 0;
-  for (const { partition, offset, endOffset, timeMs } of partitions) {
+  for (
+    const { partition, offset, endOffset, timeMs, cleanOffset = 0 }
+      of partitions
+  ) {
     if (isSelective) writer.varint(partition - nextPartition);
     nextPartition = partition + 1;
     writer.varint(offset);
     if (stopsAtEnd) writer.varint(Math.max(0, endOffset - offset));
     writer.varint(timeMs === 0 ? 0 : baseMs - timeMs + 1);
+    if (isBeforeClean) writer.varint(Math.max(0, cleanOffset - offset));
   }
   writer.u32(crc32(writer.finish()));
   return toBase64(writer.finish());
@@ -122,7 +140,16 @@ function readPosition(reader: ByteReader): TopicPosition {
       : Infinity;
     const age = readNumber(baseMs);
     const timeMs = age === 0 ? 0 : baseMs - age + 1;
-    partitions.push({ partition, offset, endOffset, timeMs });
+    const cleanOffset = flags & BEFORE_CLEAN_FLAG
+      ? offset + readNumber(Number.MAX_SAFE_INTEGER - offset)
+      : offset;
+    partitions.push({
+      partition,
+      offset,
+      endOffset,
+      timeMs,
+      ...(flags & KNOWS_CLEAN_FLAG && { cleanOffset }),
+    });
   }
   const topic = { cluster, topicId, partitionCount, lastLogId };
   return { ...topic, isSelective, stopsAtEnd, partitions };

@@ -13,6 +13,10 @@ import {
   type SearchContext,
   type TailPartition,
 } from "./tail.ts";
+import {
+  checkDeletionsKept,
+  findCleanOffset,
+} from "../records/missed_deletions.ts";
 import { searchRestoredTime } from "../records/restored_times.ts";
 
 /** The number of searches by time that may wait for storage at once. */
@@ -65,9 +69,13 @@ export async function findStart(
   );
   const found = await findOffsets(context, searched, request);
   let foundIndex = 0;
-  const positions = partitions.map(({ partition, endOffset }) => {
+  const positions = partitions.map(({ partition, log, endOffset }) => {
     const offset = exactOffsets.get(partition) ?? found[foundIndex++]!;
-    return { partition, offset, endOffset, timeMs: 0 };
+    const needsDeletions = request.needsDeletions &&
+      (exactOffsets.has(partition) || request.start === "offset");
+    const cleanOffset = findCleanOffset(log, { offset, needsDeletions });
+    checkDeletionsKept(log, { offset, cleanOffset });
+    return { partition, offset, endOffset, timeMs: 0, cleanOffset };
   });
   return { partitions: positions, withheldCount };
 }

@@ -105,7 +105,13 @@ export class RecordScan implements AsyncDisposable {
     const { log, lowestOffset } = info.partitions[partition]!;
     const offset = Math.max(this.range.from, lowestOffset);
     const options = { consistency: "leader", appendTimes: "all" } as const;
-    return target.consume({ ...options, log, offset, signal });
+    return target.consume({
+      ...options,
+      log,
+      offset,
+      signal,
+      allowMissedDeletions: true,
+    });
   }
 
   async *#fetch(): AsyncGenerator<Batch, void> {

@@ -102,6 +102,12 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
   },
   {
     command: "consume",
+    options: ["allow-missed-deletions"],
+    when: "without",
+    others: ["offset"],
+  },
+  {
+    command: "consume",
     options: ["exec-batch"],
     when: "without",
     others: ["exec"],

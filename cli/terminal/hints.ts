@@ -211,6 +211,10 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Copy into a new topic, or add --offset with the first source offset that the target lacks",
   copy_log_gone:
     "After a rename, run the command with the new name to resume; after a deletion, it starts a new copy",
+  copy_missed_deletion:
+    "Copy into a new topic. To survive longer pauses, raise the source's --tombstone-age",
+  missed_deletion:
+    "Start at `earliest`, or add --allow-missed-deletions if the reader keeps no state",
   copy_partitions:
     "Copy into a new topic, or add the partitions with `proglog topics grow`",
   topic_queues:

@@ -138,6 +138,7 @@ function declareConsumeCommand() {
         parseStartPosition,
       ).default({ start: "earliest", offset: 0 }, "earliest"),
     )
+    .addOption(missedDeletionsOption())
     .addOption(
       timeOption(
         "--since <time>",
@@ -192,6 +193,13 @@ function declareConsumeCommand() {
     cursorOptions(),
   );
   return addOptions(addRegistryOptions(printer), schemaOptions("with --to: "));
+}
+
+function missedDeletionsOption() {
+  return new Option(
+    "--allow-missed-deletions",
+    "start at --offset even if compaction has removed later tombstones",
+  ).default(false).conflicts(["cursor", "group", "since"]);
 }
 
 /** Declares the options that determine how a record is printed. */
@@ -385,6 +393,7 @@ async function consumeRange(
     const reconnectTimeoutMs = readReconnectTimeoutMs(command);
     const range = {
       ...from,
+      allowMissedDeletions: options.allowMissedDeletions,
       follow,
       consistency,
       reconnectTimeoutMs,

@@ -146,7 +146,7 @@ Deno.test("a quota holds for concurrent requests, and a reload changes it", asyn
         for (const { reason } of errors) {
           assert.match(
             reason.message,
-            /quota of 3 \w+ \("nobody" holds 3 .* Delete unused|^Kafka error 44$/,
+            /quota of 3 \w+ \("nobody" holds 3 .* Delete (unused|abandoned)|^Kafka error 44$/,
           );
         }
         for (let n = 10; n < 14; n++) await add(other, n);

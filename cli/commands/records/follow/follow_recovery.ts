@@ -170,7 +170,12 @@ async function findLastRecord(
   let withheldCount = 0;
   const onWithheld = (count: number): void => void (withheldCount = count);
   try {
-    const range = { log, offset, consistency: "linearizable" } as const;
+    const range = {
+      log,
+      offset,
+      consistency: "linearizable",
+      allowMissedDeletions: true,
+    } as const;
     for await (const record of client.records({ ...range, onWithheld })) {
       const isSame = record.offset === offset &&
         hashValue(record.value) === digest;

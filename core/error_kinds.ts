@@ -154,6 +154,7 @@ export type ErrorKind =
   | "second_agent"
   | "server_certificate"
   | "server_untrusted"
+  | "several_partitions"
   | "silent"
   | "spawn"
   | "spill_failed"

@@ -2,7 +2,6 @@
  * Orders the appends of a client to each log, and combines concurrent ones into one
  * request, which costs the client and the agent far less than a request for each.
  */
-import type { Accepted } from "../../core/cluster/proposal.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import {
   decodeProduceResponse,
@@ -16,7 +15,7 @@ import {
   type CallSize,
   type CallTiming,
 } from "./call_queue.ts";
-import type { KeptRecords } from "./records.ts";
+import type { Appended, KeptRecords } from "./records.ts";
 
 /** The limits of a combined request. */
 export const REQUEST_SIZE_MAX: CallSize = {
@@ -45,7 +44,7 @@ export interface AppendCombinerOptions extends CallTiming {
 export class AppendCombiner {
   readonly #options: AppendCombinerOptions;
   /** The queue of each log that has unfinished appends. */
-  readonly #queues = new Map<string, CallQueue<Append, Accepted>>();
+  readonly #queues = new Map<string, CallQueue<Append, Appended>>();
 
   constructor(options: AppendCombinerOptions) {
     this.#options = options;
@@ -59,7 +58,7 @@ export class AppendCombiner {
     log: string,
     { records, count, isCombinable }: KeptRecords,
     { expectNextOffset, offsetDeltas }: Conditions,
-  ): Promise<Accepted> {
+  ): Promise<Appended> {
     const isConditional = expectNextOffset !== undefined ||
       offsetDeltas !== undefined;
     return this.#getQueue(log).add({
@@ -80,14 +79,14 @@ export class AppendCombiner {
     return this.#getQueue(log).addAlone(send);
   }
 
-  #getQueue(log: string): CallQueue<Append, Accepted> {
+  #getQueue(log: string): CallQueue<Append, Appended> {
     return this.#queues.get(toQueueKey(log)) ?? this.#openQueue(log);
   }
 
-  #openQueue(log: string): CallQueue<Append, Accepted> {
+  #openQueue(log: string): CallQueue<Append, Appended> {
     const { clock, timeoutMs } = this.#options;
     const key = toQueueKey(log);
-    const queue = new CallQueue<Append, Accepted>({
+    const queue = new CallQueue<Append, Appended>({
       clock,
       timeoutMs,
       requestSizeMax: REQUEST_SIZE_MAX,
@@ -103,7 +102,7 @@ export class AppendCombiner {
     log: string,
     appends: readonly Append[],
     startedMs: number,
-  ): Promise<Accepted[]> {
+  ): Promise<Appended[]> {
     const { expectNextOffset, offsetDeltas } = appends[0]!;
     const records = joinRecords(appends.map(({ records }) => records));
     const fields = { log, records, expectNextOffset, offsetDeltas };
@@ -115,7 +114,7 @@ export class AppendCombiner {
     return appends.map(({ count }) => {
       const offset = nextOffset;
       nextOffset += count;
-      return { offset, count };
+      return { partition: accepted.partition, offset, count };
     });
   }
 }

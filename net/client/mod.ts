@@ -18,6 +18,7 @@ export type {
   ProduceResult,
   ProducerSettings,
   ProduceSettings,
+  TopicProduceResult,
 } from "./produce.ts";
 export { Cursors } from "./cursors.ts";
 export type { CursorInfo, CursorName, CursorPosition } from "./cursors.ts";
@@ -49,11 +50,7 @@ export type {
   LogRetention,
 } from "./logs.ts";
 export { TopicClient } from "./topic.ts";
-export type {
-  TopicProduceResult,
-  TopicProducerSettings,
-  TopicProduceSettings,
-} from "./topic.ts";
+export type { TopicProducerSettings, TopicProduceSettings } from "./topic.ts";
 export type { TopicErasureOptions, TopicTrimOptions } from "./topic_trim.ts";
 export { TopicProducer } from "./topic_producer.ts";
 export type { TopicRange, TopicRecord } from "./topic_reader.ts";
@@ -246,6 +243,7 @@ export type {
 } from "../../core/log/record/record_input.ts";
 export type { FeatureLevelRaise } from "../../core/cluster/features/level_raise.ts";
 export type { Accepted } from "../../core/cluster/proposal.ts";
+export type { Appended } from "./records.ts";
 export type { DecodedRecord } from "../../core/log/record/record_walk.ts";
 export type { ErrorCode, ErrorDetails, Outcome } from "../../core/errors.ts";
 export { isProglogError, outcomeOf, ProglogError } from "../../core/errors.ts";

@@ -6,7 +6,9 @@ import type { Accepted } from "../../core/cluster/proposal.ts";
 import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {
+  type CheckedOptions,
   type Checks,
+  invalidArgumentError,
   limit,
   listOf,
   omittable,
@@ -55,9 +57,36 @@ export const IDEMPOTENCY_CHECKS = {
 /** The result of `ProglogClient.produce`. */
 export interface ProduceResult extends Accepted {
   /**
+   * The partition of the first record. It is undefined only with an idempotency key
+   * whose partition the cluster has not stored. See `TransactionResult.partitions`.
+   */
+  readonly partition: number | undefined;
+  /**
+   * The positions of the records, as `TopicClient.produce` returns them. It is present
+   * only if the keys have chosen the partitions, so that offsets need not be consecutive.
+   */
+  readonly offsets?: TopicAccepted["offsets"];
+  /**
    * Whether an earlier append had the same idempotency key. If so, nothing was stored,
    * `offset` is that of the earlier append, and `count` is that of this batch. It is
    * present only with such a key.
+   */
+  readonly duplicate?: boolean;
+}
+
+/** The result of `TopicClient.produce`. */
+export interface TopicProduceResult extends TopicAccepted {
+  /**
+   * The partition and the offset of each record. With an idempotency key it has only
+   * those of the first record, which the cluster stores with the key, or none if it has
+   * not stored the partition. See `TransactionResult.partitions`.
+   */
+  readonly offsets: TopicAccepted["offsets"];
+  /** The offset of the first record in its partition. Set only with an idempotency key. */
+  readonly firstOffset?: number;
+  /**
+   * Whether an earlier append had the same idempotency key, so that nothing was stored.
+   * Set only with such a key.
    */
   readonly duplicate?: boolean;
 }
@@ -124,13 +153,8 @@ interface ProduceDependencies {
   readonly getTopic: (name: string) => {
     produce(
       batch: BatchInput,
-      settings: RecordOptions & IdempotencyOptions,
-    ): Promise<
-      TopicAccepted & {
-        readonly firstOffset?: number;
-        readonly duplicate?: boolean;
-      }
-    >;
+      settings: IdempotencyOptions,
+    ): Promise<TopicProduceResult>;
   };
 }
 
@@ -146,24 +170,25 @@ export async function produce(
     name: "settings",
   });
   const { topic, expectNextOffset, offsetDeltas, idempotencyKey } = options;
+  checkIdempotencyTtl(options);
   const encoded = encodeBatchToKeep(
     batch,
     createRecordTransform(options, clock),
   );
   if (topic !== undefined && (expectNextOffset ?? offsetDeltas) === undefined) {
-    const { offsets, firstOffset, duplicate } = await getTopic(topic).produce(
-      encoded,
-      {
-        ...(idempotencyKey !== undefined && { idempotencyKey }),
-        ...(options.idempotencyTtlMs !== undefined &&
-          { idempotencyTtlMs: options.idempotencyTtlMs }),
-      },
-    );
-    return {
-      offset: firstOffset ?? offsets[0]!.offset,
-      count: encoded.count,
-      ...(duplicate !== undefined && { duplicate }),
-    };
+    if (encoded.count === 0) {
+      throw invalidArgumentError("batch", {
+        actual: "none",
+        expected: "records",
+      });
+    }
+    const { idempotencyTtlMs } = options;
+    const { firstOffset, ...result } = await getTopic(topic).produce(encoded, {
+      ...(idempotencyKey !== undefined && { idempotencyKey }),
+      ...(idempotencyTtlMs !== undefined && { idempotencyTtlMs }),
+    });
+    const { partition, offset = firstOffset! } = { ...result.offsets[0] };
+    return { partition, offset, count: encoded.count, ...result };
   }
   // An append to a log must reach the combiner before any later call does.
   const log = topic === undefined
@@ -191,7 +216,7 @@ export async function produce(
 
 /**
  * Appends records unless their idempotency key has been used. It resolves to the
- * offset of the first record, in that record's log or partition.
+ * position of the first record.
  */
 export async function appendOnce(
   transact: Transact,
@@ -202,18 +227,37 @@ export async function appendOnce(
     /** The monotonic time from which the timeout counts. */
     readonly startedMs: number;
   },
-): Promise<{ readonly offset: number; readonly duplicate: boolean }> {
+): Promise<
+  {
+    readonly partition: number | undefined;
+    readonly offset: number;
+    readonly duplicate: boolean;
+  }
+> {
   const transaction = {
     appends: [append],
     idempotencyKey,
     ...(idempotencyTtlMs !== undefined && { idempotencyTtlMs }),
   };
-  const { offsets, duplicate = false } = await transact(
+  const { offsets, partitions, duplicate = false } = await transact(
     transaction,
     undefined,
     startedMs,
   );
-  return { offset: offsets[0]!, duplicate };
+  return { partition: partitions[0], offset: offsets[0]!, duplicate };
+}
+
+/** Throws `invalid_argument` for a TTL without an idempotency key. */
+export function checkIdempotencyTtl(
+  { idempotencyKey, idempotencyTtlMs }: CheckedOptions<
+    typeof IDEMPOTENCY_CHECKS
+  >,
+): void {
+  if (idempotencyKey !== undefined || idempotencyTtlMs === undefined) return;
+  throw invalidArgumentError("idempotencyKey", {
+    actual: "undefined",
+    expected: "a key, because idempotencyTtlMs is set",
+  });
 }
 
 /** Returns the error for an option that a transaction, and so a key, does not support. */

@@ -20,7 +20,6 @@ import {
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import type { Accepted } from "../../core/cluster/proposal.ts";
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import { outcomeOf, ProglogError, withOutcome } from "../../core/errors.ts";
 import { PRODUCER_RECENT_REQUESTS_MAX } from "../../core/limits.ts";
@@ -36,7 +35,7 @@ import {
   SUSPICION_THRESHOLD_MS,
 } from "./routing.ts";
 import { readSendOptions, type RecordOptions } from "./record_options.ts";
-import { type BatchInput, encodeBatch } from "./records.ts";
+import { type Appended, type BatchInput, encodeBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
 import type { Stamp, WriteFence } from "./write_fence.ts";
@@ -121,7 +120,7 @@ interface PendingRequest {
   sentCount: number;
   /** Whether the request may have been appended through an earlier stream. */
   mayBeAppended: boolean;
-  readonly resolve: (acknowledgement: Accepted) => void;
+  readonly resolve: (acknowledgement: Appended) => void;
   readonly reject: (error: ProglogError) => void;
 }
 
@@ -203,13 +202,13 @@ export class Producer {
    *   For any other error, `outcomeOf(error)` reports whether the batch may be
    *   in the log.
    */
-  send(batch: BatchInput, options?: RecordOptions): Promise<Accepted>;
+  send(batch: BatchInput, options?: RecordOptions): Promise<Appended>;
   /**
    * Sends a batch without options. This overload can be passed to
    * `Array.prototype.map`.
    */
-  send(batch: BatchInput): Promise<Accepted>;
-  send(batch: BatchInput, _options?: RecordOptions): Promise<Accepted> {
+  send(batch: BatchInput): Promise<Appended>;
+  send(batch: BatchInput, _options?: RecordOptions): Promise<Appended> {
     try {
       const transform = readSendOptions(arguments, this.#options.clock);
       return this.#send(encodeBatch(batch, transform).records);
@@ -218,7 +217,7 @@ export class Producer {
     }
   }
 
-  #send(records: Uint8Array): Promise<Accepted> {
+  #send(records: Uint8Array): Promise<Appended> {
     if (this.#fatalError !== undefined) return Promise.reject(this.#fatalError);
     if (this.#unacknowledged.length >= PRODUCER_RECENT_REQUESTS_MAX) {
       return Promise.reject(
@@ -490,7 +489,7 @@ export class Producer {
     }
   }
 
-  #acknowledge(acknowledgement: Accepted): void {
+  #acknowledge(acknowledgement: Appended): void {
     const request = this.#unacknowledged.shift();
     if (request === undefined) return;
     this.#inFlightBytes -= request.message.length;

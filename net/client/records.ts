@@ -31,6 +31,7 @@ import { WIRE_BYTES } from "../../core/bytes/wire_reader.ts";
 import { type ConsumeBatch, TAG_RECORDS } from "../rpc/log_messages.ts";
 import type { RecordTransform } from "./record_options.ts";
 import { checkArgumentCount } from "./arguments.ts";
+import type { Accepted } from "../../core/cluster/proposal.ts";
 
 /**
  * The records of one atomic batch: a single record, an array of records, or the
@@ -221,6 +222,12 @@ function isRangeInBounds(
 ): boolean {
   return Number.isInteger(start) && Number.isInteger(end) && start >= 0 &&
     start <= end && end <= length;
+}
+
+/** The position of committed records in one log. */
+export interface Appended extends Accepted {
+  /** The partition of its topic that the log is. */
+  readonly partition: number;
 }
 
 /** A record that was read from a log. */

@@ -13,10 +13,12 @@ import {
 } from "../../core/text/arguments.ts";
 import {
   appendOnce,
+  checkIdempotencyTtl,
   IDEMPOTENCY_CHECKS,
   type IdempotencyOptions,
   IN_FLIGHT_BYTES_DEFAULT,
   keyConflictError,
+  type TopicProduceResult,
 } from "./produce.ts";
 import { type FoundRecord, GET_CHECKS, type GetOptions } from "./get.ts";
 import type { JobBatcher } from "./job_batcher.ts";
@@ -47,11 +49,7 @@ import {
   type TopicSubscribeOptions,
   TopicSubscription,
 } from "./topic_subscription.ts";
-import {
-  type TopicAccepted,
-  TopicWriter,
-  type WriterDependencies,
-} from "./topic_writer.ts";
+import { TopicWriter, type WriterDependencies } from "./topic_writer.ts";
 import {
   type TopicErasureOptions,
   type TopicTrimOptions,
@@ -72,20 +70,6 @@ export interface TopicProduceSettings
   extends RecordOptions, IdempotencyOptions {
   /** The partition of all records. By default their keys decide. It excludes `idempotencyKey`. */
   readonly partition?: WholeNumber;
-}
-
-/**
- * The result of {@link TopicClient.produce}. With an idempotency key, `offsets` is
- * empty, because the cluster stores only the first offset with the key.
- */
-export interface TopicProduceResult extends TopicAccepted {
-  /** The offset of the first record in its partition. Set only with an idempotency key. */
-  readonly firstOffset?: number;
-  /**
-   * Whether an earlier append had the same idempotency key, so that nothing was stored.
-   * Set only with such a key.
-   */
-  readonly duplicate?: boolean;
 }
 
 /** The options of {@link TopicClient.producer}. */
@@ -167,6 +151,7 @@ export class TopicClient {
       call: "topic.produce()",
       name: "settings",
     });
+    checkIdempotencyTtl(options);
     const transform = createRecordTransform(options, this.#deps.clock);
     const encoded = encodeBatchToKeep(batch, transform);
     const { topicCombiner, transact } = this.#deps;
@@ -177,12 +162,15 @@ export class TopicClient {
     }
     if (partition !== undefined) throw keyConflictError("partition");
     const append = { topic: this.name, records: encoded };
-    const { offset, duplicate } = await topicCombiner.appendAlone(
+    const { offset, duplicate, ...first } = await topicCombiner.appendAlone(
       destination,
       (startedMs) =>
         appendOnce(transact, append, { ...options, idempotencyKey, startedMs }),
     );
-    return { offsets: [], firstOffset: offset, duplicate };
+    const offsets = first.partition === undefined
+      ? []
+      : [{ partition: first.partition, offset }];
+    return { offsets, firstOffset: offset, duplicate };
   }
 
   /**

@@ -163,6 +163,11 @@ export interface TransactionResult {
    */
   readonly offsets: readonly number[];
   /**
+   * The partition of each of `offsets`. It is empty if the cluster has not stored them,
+   * which can happen until an upgrade is complete.
+   */
+  readonly partitions: readonly number[];
+  /**
    * Whether an earlier transaction had the same idempotency key. If so, nothing has
    * changed, and `offsets` is the earlier result. It is present only with such a key.
    */
@@ -317,10 +322,12 @@ export async function transact(
     )
   );
   const decoded = TRANSACT_CODEC.decodeResponse(response);
-  const { offsets, duplicate = false, existingIds = [] } = decoded;
+  const { offsets, partitions = [], duplicate = false, existingIds = [] } =
+    decoded;
   const jobIds = appends.flatMap(({ newJobs }) => newJobs.map(({ id }) => id));
   return {
     offsets,
+    partitions,
     ...(idempotencyKey !== undefined && { duplicate }),
     ...(jobIds.length > 0 &&
       { jobIds, existingIds, added: listAdded(appends, decoded) }),

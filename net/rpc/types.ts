@@ -69,6 +69,8 @@ export interface ProduceResponse {
   /** The offset of the first record. */
   readonly offset: number;
   readonly count: number;
+  /** The number of the log in its topic. Absent means 0. */
+  readonly partition?: number | undefined;
   /** The leader's gRPC message, which a follower passes on as it is. */
   readonly encoded?: Uint8Array;
 }
@@ -273,6 +275,7 @@ export interface TransactJob {
 /** The result of a transaction. See TransactResponse in transactions.proto. */
 export interface TransactResponse {
   readonly offsets: readonly number[];
+  readonly partitions?: readonly number[];
   readonly duplicate?: boolean;
   readonly existingIds?: readonly string[];
   readonly skippedJobs?: readonly number[];

@@ -46,6 +46,8 @@ import {
 import type { IdempotencyKeys } from "./idempotency_keys.ts";
 import { stampEntries } from "./ledger_entries.ts";
 import { PUBLISHER_ID } from "../producers/producer_ids.ts";
+import { FEATURES } from "../features/feature_levels.ts";
+import type { TopicTable } from "../topics/topic_rules.ts";
 
 /** The unpublished records of one write for one log. */
 export interface Part {
@@ -76,6 +78,8 @@ export interface AtomicWriteSections {
   readonly queues: Queues;
   readonly producers: ProducerTable;
   readonly idempotencyKeys: IdempotencyKeys;
+  readonly topics: Pick<TopicTable, "findByLog">;
+  readonly features: { readonly level: number };
 }
 
 /**
@@ -312,7 +316,22 @@ export class AtomicWrites implements TableSection {
     } else if (write.idempotencyKey !== undefined) {
       this.#sections.idempotencyKeys.add(write.idempotencyKey, offsets);
     }
-    return { kind: "applied", offsets };
+    return { kind: "applied", offsets, partitions: this.listPartitions(write) };
+  }
+
+  /**
+   * Returns the partition of each offset in the result of a write, or undefined if the
+   * cluster's results do not have partitions yet.
+   */
+  listPartitions({ appends }: AtomicWrite): number[] | undefined {
+    const { topics, features } = this.#sections;
+    if (features.level < FEATURES.resultPartitions.level) return undefined;
+    const partitions: number[] = [];
+    for (const { position, logId } of appends) {
+      if (position !== partitions.length) continue;
+      partitions.push(topics.findByLog(logId)?.partition ?? 0);
+    }
+    return partitions;
   }
 
   #add(logId: LogId, part: Part): void {

@@ -133,9 +133,12 @@ const COMMAND = union({
 /** The position of the failed part in the request's appends, commits or jobs. */
 const FAILED_PART = { position: varint } as const;
 
+/** The partition of each offset of a result. Older results lack it. */
+export const PARTITIONS = trailing(list(varint));
+
 const RESULT = union({
   /** `offsets` has the first offset at each position. */
-  applied: variant(1, { offsets: list(varint) }),
+  applied: variant(1, { offsets: list(varint), partitions: PARTITIONS }),
   rejected: variant(2, { error: remainingBytes }),
   /** The result is gone. `sequence` is the last request that the producer has sent. */
   superseded: variant(3, { sequence: varint }),
@@ -148,7 +151,7 @@ const RESULT = union({
   /** The producer has used the sequence number for a different request. */
   reused: variant(10, {}),
   /** An earlier write had the same idempotency key. `offsets` is its result. */
-  duplicate: variant(11, { offsets: list(varint) }),
+  duplicate: variant(11, { offsets: list(varint), partitions: PARTITIONS }),
   /** An earlier write had the same idempotency key, but other targets. */
   key_reused: variant(12, {}),
   /** The table of idempotency keys is full. This result is not stored. */

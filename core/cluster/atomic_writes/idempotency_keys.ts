@@ -30,12 +30,14 @@ const STORED_KEY = struct({
 type StoredKey = ValueOf<typeof STORED_KEY>;
 
 /** The targets and the result of the write that has used a key. */
-export type KeyUse = Pick<StoredKey, "targets" | "offsets">;
+export interface KeyUse extends Pick<StoredKey, "targets" | "offsets"> {
+  readonly partitions?: readonly number[] | undefined;
+}
 
 /** Returns the result of a request whose key was used before. */
 export function toRepeatResult(use: KeyUse, key: IdempotencyKey): AtomicResult {
   return use.targets === key.targets
-    ? { kind: "duplicate", offsets: use.offsets }
+    ? { kind: "duplicate", offsets: use.offsets, partitions: use.partitions }
     : { kind: "key_reused" };
 }
 

@@ -200,6 +200,11 @@ export const FEATURES = {
     version: "0.9.0",
     name: "the recovery fence of a cluster without transactions",
   },
+  resultPartitions: {
+    level: 16,
+    version: "0.10.0",
+    name: "the partitions in the results of transactions",
+  },
   logouts: {
     level: 16,
     version: "0.10.0",

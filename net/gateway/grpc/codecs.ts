@@ -41,8 +41,8 @@ export const PRODUCE_CODEC: Codec<ProduceRequest, ProduceResponse> = {
   decodeRequest: decodeProduceRequest,
   encodeRequest: (request) => request.encoded ?? encodeProduceRequest(request),
   decodeResponse: (encoded) => {
-    const { offset, count } = decodeProduceResponse(encoded);
-    return { offset, count, encoded };
+    const { partition, offset, count } = decodeProduceResponse(encoded);
+    return { partition, offset, count, encoded };
   },
   encodeResponse: (response) =>
     response.encoded ?? encodeProduceResponse(response),

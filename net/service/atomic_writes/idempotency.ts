@@ -5,10 +5,11 @@
  */
 import { createHash } from "node:crypto";
 import { crc32 } from "../../../core/bytes/crc32.ts";
-import { decode, encode, u32 } from "../../../core/bytes/layout.ts";
-import type {
-  IdempotencyKey,
-  RequestKey,
+import { decode, encode, struct, u32 } from "../../../core/bytes/layout.ts";
+import {
+  type IdempotencyKey,
+  PARTITIONS,
+  type RequestKey,
 } from "../../../core/cluster/atomic_writes/commands.ts";
 import type { KeyUse } from "../../../core/cluster/atomic_writes/idempotency_keys.ts";
 import type { Logs } from "../../../core/cluster/logs/logs.ts";
@@ -29,6 +30,9 @@ import { hasContent } from "./new_jobs.ts";
 const KEY_BYTES_MAX = 255;
 /** The length of a digest in base64, which is 132 bits. */
 const DIGEST_LENGTH = 22;
+
+/** The value of a key's ledger entry. The layout is permanent. */
+const KEY_VALUE = struct({ targets: u32, partitions: PARTITIONS });
 
 /** Throws `invalid_argument` if the idempotency key of a request or its TTL is invalid. */
 export function validateIdempotencyKey(request: TransactRequest): void {
@@ -93,8 +97,11 @@ export function toLedgerKey({ logId, digest }: IdempotencyKey): LedgerKey {
 }
 
 /** Returns the entry that stores an idempotency key with the result of its write. */
-export function toKeyEntry(key: IdempotencyKey): NewEntry {
-  const value = encode(u32, key.targets);
+export function toKeyEntry(
+  key: IdempotencyKey,
+  partitions: readonly number[] | undefined,
+): NewEntry {
+  const value = encode(KEY_VALUE, { targets: key.targets, partitions });
   return { ...toLedgerKey(key), value, ttlMs: key.ttlMs, stamp: "result" };
 }
 
@@ -109,8 +116,8 @@ export async function findKeyUse(
   if (use !== undefined) return use;
   const entry = await ledgers.get(toLedgerKey(key), call.signal);
   if (entry === undefined || entry.isExpired) return undefined;
-  const targets = decode(u32, entry.value, "an idempotency key");
-  return { targets, offsets: entry.offsets };
+  const value = decode(KEY_VALUE, entry.value, "an idempotency key");
+  return { ...value, offsets: entry.offsets };
 }
 
 /** Returns the key under which the result of a producer's request is stored. */

@@ -145,20 +145,22 @@ async function appendNow(
       nowMs: raftGroup.clock.wallMs(),
     }));
     if (error !== undefined) throw error;
-    if (offsetDeltas !== undefined) {
-      const target = { log, featureGate: raftGroup.replica.featureGate };
-      return await appendSparse(target, proposal, offsetDeltas);
-    }
-    if (trace === undefined) return await log.propose(proposal);
-    const accepted = await log.propose({ ...proposal, trace });
-    trace.annotate({
+    const { featureGate, topics } = raftGroup.replica;
+    const accepted = await (offsetDeltas === undefined
+      ? log.propose(trace === undefined ? proposal : { ...proposal, trace })
+      : appendSparse({ log, featureGate }, proposal, offsetDeltas));
+    trace?.annotate({
       fields: {
         "proglog.log": name,
         "proglog.offset": accepted.offset,
         "proglog.records": accepted.count,
       },
     });
-    return accepted;
+    // A name without a slash is that of partition 0.
+    if (!name.includes("/")) {
+      return accepted;
+    }
+    return { ...accepted, partition: topics.findByLog(logId)?.partition };
   } catch (error) {
     throw isProglogError(error) ? toCallerError(error, isRepeatable) : error;
   }

@@ -112,7 +112,11 @@ export class ProduceBatch {
     let nextOffset = response.offset;
     return this.#counts.map((count) => {
       nextOffset += count;
-      return { offset: nextOffset - count, count };
+      return {
+        partition: response.partition,
+        offset: nextOffset - count,
+        count,
+      };
     });
   }
 }

@@ -477,7 +477,8 @@ testLayout(encodeAtomicCommand, decodeAtomicCommand, [
 ]);
 
 testLayout(encodeAtomicResult, decodeAtomicResult, [
-  ["01020304", { kind: "applied", offsets: [3, 4] }],
+  ["01020304", { kind: "applied", offsets: [3, 4], partitions: undefined }],
+  ["01020304020005", { kind: "applied", offsets: [3, 4], partitions: [0, 5] }],
   ["0209", { kind: "rejected", error: Uint8Array.of(9) }],
   ["0302", { kind: "superseded", sequence: 2 }],
   ["0401", { kind: "log_missing", position: 1 }],
@@ -487,7 +488,8 @@ testLayout(encodeAtomicResult, decodeAtomicResult, [
   ["080102", { kind: "cursor_conflict", position: 1, nextOffset: 2 }],
   ["0901", { kind: "job_lost", position: 1 }],
   ["0a", { kind: "reused" }],
-  ["0b0103", { kind: "duplicate", offsets: [3] }],
+  ["0b0103", { kind: "duplicate", offsets: [3], partitions: undefined }],
+  ["0b01030105", { kind: "duplicate", offsets: [3], partitions: [5] }],
   ["0c", { kind: "key_reused" }],
   ["0d", { kind: "key_table_full" }],
   ["0e", { kind: "ledger_missing" }],

@@ -85,10 +85,10 @@ Deno.test("produce() gives each concurrent call its own offset or error", async 
           ["e", "f", undefined, "g"].map((key) => produce(key)),
         ),
         [
-          { offset: 4, count: 1 },
-          { offset: 5, count: 1 },
+          { partition: 0, offset: 4, count: 1 },
+          { partition: 0, offset: 5, count: 1 },
           "invalid_argument",
-          { offset: 6, count: 1 },
+          { partition: 0, offset: 6, count: 1 },
         ],
       );
     });

@@ -362,8 +362,8 @@ Deno.test("Producer.send() acknowledges the batches before a request that is too
   const stored = await settle(readValues(client, "default"));
   assert.deepEqual([stored, ...outcomes], [
     ["a", "b"],
-    { result: { offset: 0, count: 1 } },
-    { result: { offset: 1, count: 1 } },
+    { result: { partition: 0, offset: 0, count: 1 } },
+    { result: { partition: 0, offset: 1, count: 1 } },
     rejected,
     rejected,
   ]);

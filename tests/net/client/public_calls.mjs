@@ -191,7 +191,7 @@ export function listCalls(archive = "file:///archive") {
     "Access.disableUser": changeAccess(subject),
     "Access.enableUser": changeAccess(subject),
     "Access.createToken": changeAccess({ subject }),
-    "Access.setPassword": changeAccess({ subject, password: "secret" }),
+    "Access.setPassword": changeAccess({ subject, password: "a long secret" }),
     "Access.recover": {
       args: [{ subject, credential: { kind: "token" } }],
       fails: "permission_denied",

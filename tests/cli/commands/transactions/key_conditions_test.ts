@@ -129,7 +129,7 @@ Deno.test("--idempotency-key appends its input once, also after a restore", asyn
   });
   assert.deepEqual(
     JSON.parse((await run(cluster, "transact --json", input)).out),
-    { offsets: [0], duplicate: true },
+    { offsets: [0], partitions: [0], duplicate: true },
   );
   assert.match(
     (await run(cluster, "transact --idempotency-key 43", input)).err,

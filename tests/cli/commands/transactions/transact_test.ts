@@ -63,7 +63,7 @@ Deno.test("proglog transact warns of base64 values and of a topic that is named 
   assert.match((await transact(cluster, input)).err, /--json-base64/);
   assert.deepEqual(await transact(cluster, input, "--json-base64", "--json"), {
     code: 0,
-    out: '{"offsets":[1]}\n',
+    out: '{"offsets":[1],"partitions":[0]}\n',
     err: "",
   });
   assert.deepEqual(await cluster.values("default"), [btoa("hello"), "hello"]);
@@ -111,7 +111,7 @@ const INVALID_INPUTS: Record<
   "a misspelled list": [`{"appends": [${APPEND}], "commit": []}`, /"commit"/],
   "a misspelled condition": [
     toInput({ records: ["x"], expectOffset: 1 }),
-    /"expectOffset"/,
+    /"appends\[0\].expectOffset"/,
   ],
   "an offset that a number cannot hold": [
     '{"appends": [{"expectNextOffset": 9007199254740993}]}',

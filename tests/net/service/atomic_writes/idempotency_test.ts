@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { COMPACTED, TOPIC } from "../topic_records/topic_fixture.ts";
-import { read, sendJson, withClient } from "./fixture.ts";
+import { read, sendJson, text, withClient } from "./fixture.ts";
 
-const FIRST = { offsets: [0], duplicate: false };
-const DUPLICATE = { offsets: [0], duplicate: true };
+const FIRST = { offsets: [0], partitions: [0], duplicate: false };
+const DUPLICATE = { offsets: [0], partitions: [0], duplicate: true };
 
 function enqueue(client, append, fields = {}) {
   return client.transact({
@@ -44,7 +44,7 @@ testAtBothLevels(
     ]);
     await client.topics.grow(TOPIC, 7);
     await fixture.changeLeader();
-    assert.deepEqual(await send(), DUPLICATE);
+    assert.deepEqual(await send(), { ...DUPLICATE, partitions: [] });
     const records = client.topic(TOPIC).records({
       consistency: "linearizable",
     });
@@ -67,7 +67,8 @@ testAtBothLevels(
       /TransactIf requires/,
     );
     // A producer's retry of its own request is not a duplicate.
-    assert.deepEqual([await send(), await send()], [FIRST, FIRST]);
+    const first = { offsets: [0], duplicate: false };
+    assert.deepEqual([await send(), await send()], [first, first]);
     assert.deepEqual(await enqueue(client, { log: "jobs" }), DUPLICATE);
     assert.deepEqual(await enqueue(client, { log: "other" }), FIRST);
     const appends = ["jobs", "other"].map((log) => ({ log, records: "x" }));
@@ -113,7 +114,11 @@ testAtBothLevels(
     await fixture.sleep(1_800);
     assert.deepEqual(await send(), DUPLICATE);
     await fixture.sleep(300);
-    assert.deepEqual(await send(), { offsets: [1], duplicate: false });
+    assert.deepEqual(await send(), {
+      offsets: [1],
+      partitions: [0],
+      duplicate: false,
+    });
   },
 );
 
@@ -124,7 +129,7 @@ Deno.test("idempotencyKey is validated, and raises the feature level only when i
         [{ idempotencyKey: "" }, /1 to 255 bytes, not 0/],
         [{ idempotencyKey: "é".repeat(128) }, /1 to 255 bytes, not 256/],
         [{ idempotencyKey: null }, /expected a string/],
-        [{ jobId: "1" }, /pass the option "idempotencyKey"/],
+        [{ jobId: "1" }, /options are .*idempotencyKey/],
         [{ idempotencyKey: 7 }, /expected a string/],
         [{ idempotencyTtlMs: 0 }, /from 1 ms to 30 days/],
         [{ idempotencyTtlMs: 30 * 86_400_000 + 1 }, /from 1 ms to 30 days/],
@@ -152,14 +157,25 @@ Deno.test("produce() and topic.produce() append once for each idempotencyKey", (
     const toLog = () =>
       client.produce(["a", "b"], { ...settings, log: "jobs" });
     const toTopic = () => client.topic(TOPIC).produce(["a", "b"], settings);
-    assert.deepEqual(await toLog(), { offset: 0, count: 2, duplicate: false });
+    assert.deepEqual(await toLog(), {
+      partition: 0,
+      offset: 0,
+      count: 2,
+      duplicate: false,
+    });
+    // At this level, the cluster does not store the partition with the key.
     assert.deepEqual(await toTopic(), {
       firstOffset: 0,
       offsets: [],
       duplicate: false,
     });
     await fixture.changeLeader();
-    assert.deepEqual(await toLog(), { offset: 0, count: 2, duplicate: true });
+    assert.deepEqual(await toLog(), {
+      partition: 0,
+      offset: 0,
+      count: 2,
+      duplicate: true,
+    });
     assert.equal((await toTopic()).duplicate, true);
     assert.deepEqual(await enqueue(client, { log: "jobs" }), DUPLICATE);
     const range = { consistency: "linearizable" };
@@ -246,6 +262,77 @@ Deno.test("idempotencyKey in the replicated table expires at the level of ledger
     await raiseToLedgers(fixture);
     assert.deepEqual(await send(), DUPLICATE);
     await fixture.sleep(2_100);
-    assert.deepEqual(await send(), { offsets: [1], duplicate: false });
-    assert.deepEqual(await send(), { offsets: [1], duplicate: true });
+    assert.deepEqual(await send(), {
+      offsets: [1],
+      partitions: [0],
+      duplicate: false,
+    });
+    assert.deepEqual(await send(), {
+      offsets: [1],
+      partitions: [0],
+      duplicate: true,
+    });
+  }));
+
+Deno.test("a write and its duplicate report the partition of the first record", () =>
+  withClient(async (client, fixture) => {
+    await fixture.cluster.leader.replica.featureGate.require(
+      FEATURES.resultPartitions,
+    );
+    const topic = client.topic(TOPIC);
+    const positions = new Map();
+    for (const key of "abcdef") {
+      const records = [{ key, value: key }, { key: "z", value: "second" }];
+      const { offsets, partitions } = await client.transact({
+        appends: [{ log: "other", records: "x" }, { topic: TOPIC, records }],
+      });
+      assert.equal(partitions[0], 0);
+      positions.set(key, { partition: partitions[1], offset: offsets[1] });
+      const keyed = await topic.produce({ key, value: key + key }, {
+        idempotencyKey: key,
+      });
+      positions.set(key + key, keyed.offsets[0]);
+    }
+    const stored = (await Array.fromAsync(topic.records()))
+      .filter((record) => text(record) !== "second");
+    assert.deepEqual(
+      positions,
+      new Map(
+        stored.map((
+          it,
+        ) => [text(it), { partition: it.partition, offset: it.offset }]),
+      ),
+    );
+    assert.ok(stored.some(({ partition }) => partition > 0));
+
+    await client.topics.grow(TOPIC, 7);
+    await fixture.changeLeader();
+    for (const idempotencyKey of "abcdef") {
+      const { partition, offset, duplicate } = await client.produce("other", {
+        topic: TOPIC,
+        idempotencyKey,
+      });
+      assert.ok(duplicate);
+      assert.deepEqual(
+        { partition, offset },
+        positions.get(idempotencyKey + idempotencyKey),
+      );
+    }
+  }));
+
+Deno.test("a write to a log reports the log's partition, which its name does not imply", () =>
+  withClient(async (client) => {
+    await client.logs.create("year/2024");
+    for (const [log, expected] of [[`${TOPIC}/2`, 2], ["year/2024", 0]]) {
+      await using producer = client.producer({ log });
+      const results = await Promise.all([
+        ...[..."abc"].map((value) => client.produce(value, { log })),
+        ...[..."abc"].map((value) => producer.send(value)),
+        client.produce("d", { log, idempotencyKey: "d" }),
+      ]);
+      assert.deepEqual(
+        results.map(({ partition }) => partition),
+        Array(7).fill(expected),
+      );
+    }
   }));

@@ -304,5 +304,8 @@ Deno.test("expectKeys rejects invalid conditions, and accepts 100", () =>
     ) await assert.rejects(check(expectKeys), pattern);
     await assert.rejects(check([many[0]], "default"), /not compacted/);
     await assert.rejects(check([many[0]], "missing"), { code: "not_found" });
-    assert.deepEqual(await check(many.slice(1)), { offsets: [0] });
+    assert.deepEqual(await check(many.slice(1)), {
+      offsets: [0],
+      partitions: [0],
+    });
   }));

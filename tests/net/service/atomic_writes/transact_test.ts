@@ -39,7 +39,7 @@ Deno.test("transact() appends to several logs and advances a cursor", () =>
       ],
       commits: [{ ...CURSOR, from: 0, nextOffset: 2 }],
     });
-    assert.deepEqual(result, { offsets: [1, 0, 3] });
+    assert.deepEqual(result, { offsets: [1, 0, 3], partitions: [0, 0, 0] });
     assert.deepEqual(await read(client, "default"), ["first", "a", "b"]);
     assert.deepEqual(await read(client, "new"), ["c", "d"]);
     assert.equal((await client.cursors.get(CURSOR)).nextOffset, 2);
@@ -76,7 +76,7 @@ Deno.test("transact() names the part that fails, and changes nothing", () =>
     const cases = [
       ["appends", { log: "in", expectNextOffset: 2 }, "conflict"],
       ["appends", { log: "in", expectLogId: 99 }, "not_found"],
-      ["appends", { log: "missing" }, "not_found"],
+      ["appends", { log: "missing", expectNextOffset: 0 }, "not_found"],
       [
         "appends",
         { log: "missing", records: "x", expectNextOffset: 1 },
@@ -84,7 +84,7 @@ Deno.test("transact() names the part that fails, and changes nothing", () =>
       ],
       ["appends", { log: "out", records: "x" }, "invalid_argument"],
       ["appends", { log: "keys", records: "no key" }, "invalid_argument"],
-      ["appends", { log: "bad name" }, "invalid_argument"],
+      ["appends", { log: "bad name", records: "x" }, "invalid_argument"],
       ["appends", { topic: TOPIC, expectNextOffset: 0 }, "invalid_argument"],
       ["commits", { ...other, from: 0 }, "conflict"],
       ["commits", { ...other, from: 2 }, "conflict"],
@@ -117,7 +117,7 @@ Deno.test("transact() rejects a misspelled condition, no parts and too many part
   withClient(async (client) => {
     await assert.rejects(
       client.transact({ appends: [{ records: "x", expectedOffset: 0 }] }),
-      /Unknown option "expectedOffset"/,
+      /Unknown option "appends\[0\].expectedOffset"/,
     );
     await assert.rejects(client.transact({}), /no appends, commits or jobs/);
     const appends = Array.from(
@@ -198,8 +198,8 @@ Deno.test("transact() partitions by key, and erases a key in every partition", (
         tombstone: true,
       }];
       await assert.rejects(write([tombstone, value]), /both deletes and sets/);
-      assert.deepEqual(await write(value), { offsets: [1] });
-      assert.deepEqual(await write(tombstone), { offsets: [2] });
+      assert.deepEqual((await write(value)).offsets, [1]);
+      assert.deepEqual((await write(tombstone)).offsets, [2]);
       assert.deepEqual(await fixture.readPartition(home), ["k=1", "k=3", "k"]);
       assert.deepEqual(await fixture.readPartition(partition), ["k=2", "k"]);
     },

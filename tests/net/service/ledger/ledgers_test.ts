@@ -35,7 +35,7 @@ Deno.test("Ledgers.write() stamps offsets and expiry, which a copy and a new lea
       entry("ka", { stamp: "result", ttlMs: 6_000 }),
       entry("jb", { stamp: { append: 0, record: 1 } }),
     ]);
-    assert.deepEqual(result, { kind: "applied", offsets: [2] });
+    assert.partialDeepStrictEqual(result, { kind: "applied", offsets: [2] });
     await fixture.changeLeader();
     await fixture.sleep(3_000);
     assert.deepEqual((await get("jb")).offsets, [3]);

@@ -62,7 +62,12 @@ Deno.test("a confirmation may outlast the timeout, and the request is applied on
     agreeLate,
     async ({ client, questions, reports, getLevel }) => {
       const result = await client.produce("a", { idempotencyKey: "k" });
-      assert.deepEqual(result, { offset: 0, count: 1, duplicate: false });
+      assert.deepEqual(result, {
+        partition: 0,
+        offset: 0,
+        count: 1,
+        duplicate: false,
+      });
       assert.deepEqual([questions, reports, getLevel()], [
         [11],
         [[1, 11, true]],

@@ -23,7 +23,6 @@ import {
 import { readBytes } from "../../../net/os/files.ts";
 import { onSignal } from "../../../net/os/process.ts";
 import type {
-  Accepted,
   PartitionOffset,
   ProglogClient,
 } from "../../../net/client/mod.ts";
@@ -69,6 +68,7 @@ import { checkFirstValueIsNoTopic, checkLineOptions } from "./produce_input.ts";
 import { warnOfUnusedInput } from "./unused_input.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 import { ImportProducer } from "./import_producer.ts";
+import { formatPosition, type OffsetRange } from "../../text/positions.ts";
 
 const BATCH_COUNT_DEFAULT = 1_000;
 const utf8 = new TextEncoder();
@@ -471,12 +471,17 @@ async function follow(
 }
 
 function selectReporter(
-  { json }: ProduceValues,
+  { json, topic }: ProduceValues,
 ): (acknowledgement: Acknowledgement) => void {
   const print = json ? printRangeJson : printRange;
   return (acknowledgement) => {
-    if ("offset" in acknowledgement) print(acknowledgement);
-    else toRanges(acknowledgement.offsets).forEach(print);
+    if (!("offset" in acknowledgement)) {
+      toRanges(acknowledgement.offsets).forEach(print);
+    } else if (topic !== undefined) print(acknowledgement);
+    else {print({
+        offset: acknowledgement.offset,
+        count: acknowledgement.count,
+      });}
   };
 }
 
@@ -524,11 +529,6 @@ function createInputProgress(): Progress {
   );
 }
 
-/** Consecutive offsets in a log, or in a partition of a topic. */
-interface OffsetRange extends Accepted {
-  readonly partition?: number;
-}
-
 /** Returns the range of each partition. A batch has consecutive offsets in each. */
 function toRanges(offsets: readonly PartitionOffset[]): OffsetRange[] {
   const groups = Map.groupBy(offsets, ({ partition }) => partition);
@@ -537,9 +537,8 @@ function toRanges(offsets: readonly PartitionOffset[]): OffsetRange[] {
     .sort((a, b) => a.partition - b.partition);
 }
 
-function printRange({ partition, offset, count }: OffsetRange): void {
-  const range = count === 1 ? `${offset}` : `${offset}..${offset + count - 1}`;
-  printLine(partition === undefined ? range : `${partition}:${range}`);
+function printRange(range: OffsetRange): void {
+  printLine(formatPosition(range));
 }
 
 function printRangeJson({ partition, offset, count }: OffsetRange): void {

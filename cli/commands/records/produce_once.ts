@@ -14,6 +14,7 @@ import type { InputRecord } from "./input_schemas.ts";
 import { describeLine, type LineFormat, parseLine } from "./produce_options.ts";
 import { type InputSubject, isEncodingError } from "./record_encoder.ts";
 import { NULS_WARNING, openInput } from "./text_input.ts";
+import { formatPosition } from "../../text/positions.ts";
 
 /** The source and the format of the records. */
 export interface RecordSource extends LineFormat {
@@ -50,14 +51,13 @@ export async function produceOnce(
   });
   const records = builder.take();
   const settings = toIdempotencyOptions(options);
-  const { offset, duplicate } = topic === undefined
-    ? await client.produce(records, { ...settings, log })
-    : await client.topic(topic).produce(records, settings).then((
-      { firstOffset, duplicate },
-    ) => ({ offset: firstOffset, duplicate }));
+  const target = topic === undefined ? { log } : { topic };
+  const result = await client.produce(records, { ...settings, ...target });
+  const { offset, duplicate } = result;
+  const partition = topic === undefined ? undefined : result.partition;
   if (duplicate) printNotice(DUPLICATE_NOTICE);
-  if (options.json) printJson({ offset, duplicate });
-  else printLine(`${offset}`);
+  if (options.json) printJson({ partition, offset, duplicate });
+  else printLine(formatPosition({ partition, offset }));
 }
 
 async function readRecords(source: RecordSource): Promise<RecordBuilder> {

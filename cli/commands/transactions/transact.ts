@@ -33,6 +33,7 @@ import { addRegistryOptions } from "../../options/registry_options.ts";
 import { withSchemas } from "../records/registry.ts";
 import { parseTransaction, SIZE_REMEDY } from "./transaction_json.ts";
 import { encodeTransaction } from "./transaction_schemas.ts";
+import { formatPosition } from "../../text/positions.ts";
 
 /** Maximum size of the input. It allows for escapes and indentation. */
 const INPUT_BYTES_MAX = 8 * ATOMIC_WRITE_BYTES_MAX;
@@ -82,7 +83,12 @@ export function transactCommand(): AnyCommand {
       if (options.json) return printJson(toPlainJson(result));
       transaction.appends?.forEach(({ log, topic, newJobs }, n) => {
         if (newJobs !== undefined) return;
-        printEscaped(`${log || topic || DEFAULT_LOG} ${result.offsets[n]}`);
+        const partition = topic ? result.partitions[n] : undefined;
+        const position = formatPosition({
+          partition,
+          offset: result.offsets[n]!,
+        });
+        printEscaped(`${log || topic || DEFAULT_LOG} ${position}`);
       });
       // After a duplicate, the generated IDs are not those of the stored jobs.
       if (result.duplicate) return;

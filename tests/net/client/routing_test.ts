@@ -85,10 +85,12 @@ function countCalls(cluster: MemoryCluster, method: string): string[] {
 Deno.test("produce() goes to the leader, regardless of the seed address", async () => {
   await withCluster(async (cluster, client) => {
     assert.deepEqual(await client.produce(record("x")), {
+      partition: 0,
       offset: 0,
       count: 1,
     });
     assert.deepEqual(await client.produce(record("y")), {
+      partition: 0,
       offset: 1,
       count: 1,
     });

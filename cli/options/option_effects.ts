@@ -78,6 +78,12 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
   },
   {
     command: "console",
+    options: ["proxy-hops"],
+    when: "without",
+    others: ["behind-proxy"],
+  },
+  {
+    command: "console",
     options: ["as", "tls-cert-file", "tls-key-file", "token-file"],
     when: "with",
     others: ["login"],

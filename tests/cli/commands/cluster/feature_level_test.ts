@@ -78,7 +78,7 @@ Deno.test("feature-level shows, pins and unpins, and status shows the result", (
   withNode(async ({ run, client, lines }) => {
     assert.match(
       (await run("feature-level")).out,
-      /^feature level 1 \(needs 0\.1\.0 or later\), not pinned\n\nNODE +VERSION +SUPPORTS\nonly +[\d.]+ +15\n$/,
+      /^feature level 1 \(needs 0\.1\.0 or later\), not pinned\n\nNODE +VERSION +SUPPORTS\nonly +[\d.]+ +16\n$/,
     );
     assert.equal(
       (await run("feature-level", "pin")).out,
@@ -112,19 +112,19 @@ Deno.test("feature-level shows, pins and unpins, and status shows the result", (
       pinned_level: null,
       pinned_by: [],
     });
-    assert.equal(status.nodes[0].supported_feature_level, 15);
+    assert.equal(status.nodes[0].supported_feature_level, 16);
   }));
 
 Deno.test("a new cluster starts at the highest level, and its backup has the level of its contents", () =>
   withDirectory(async (directory) => {
     const file = join(directory, "backup");
     await startNode({ directory }, async (node) => {
-      assert.deepEqual(await levelAndPin(node), [15, 0]);
+      assert.deepEqual(await levelAndPin(node), [16, 0]);
       await node.client.produce("record");
       await node.client.logs.create("deleted");
       await node.client.logs.delete("deleted");
       const { err } = await node.run("feature-level", "pin", "5");
-      assert.match(err, /already at level 15/);
+      assert.match(err, /already at level 16/);
       await node.run("backup", "take", file);
     });
     await withNode(async (node) => {
@@ -215,14 +215,14 @@ Deno.test("feature-level raise moves an upgraded cluster to the requested or the
       node.run("feature-level", "raise", ...args);
     assert.equal(
       (await raise("--dry-run")).out,
-      "would raise the feature level from 1 to 15\nversions before 0.9.0 cannot run a cluster at level 15\n",
+      "would raise the feature level from 1 to 16\nversions before 0.10.0 cannot run a cluster at level 16\n",
     );
     await node.client.pinFeatureLevel(5);
     assert.match(
       (await raise()).err,
-      /Cannot raise the feature level to 15: the cluster is pinned at level 5/,
+      /Cannot raise the feature level to 16: the cluster is pinned at level 5/,
     );
-    assert.match((await raise("16")).err, /supports levels up to 15/);
+    assert.match((await raise("17")).err, /supports levels up to 16/);
     assert.deepEqual(await levelAndPin(node), [1, 5]);
     assert.deepEqual(JSON.parse((await raise("5", "--json", "--yes")).out), {
       level: 5,
@@ -235,10 +235,10 @@ Deno.test("feature-level raise moves an upgraded cluster to the requested or the
     await node.client.unpinFeatureLevel();
     assert.match(
       (await raise("--yes")).out,
-      /^raised the feature level from 5 to 15/,
+      /^raised the feature level from 5 to 16/,
     );
-    assert.match((await raise("2")).out, /^the feature level is already 15/);
-    assert.deepEqual(await levelAndPin(node), [15, 0]);
+    assert.match((await raise("2")).out, /^the feature level is already 16/);
+    assert.deepEqual(await levelAndPin(node), [16, 0]);
   }));
 
 Deno.test("an invalid pin is rejected and leaves the pin unchanged", () =>
@@ -255,8 +255,8 @@ Deno.test("an invalid pin is rejected and leaves the pin unchanged", () =>
       /already at level 2/,
     );
     assert.match(
-      (await run("feature-level", "pin", "16")).err,
-      /levels up to 15/,
+      (await run("feature-level", "pin", "17")).err,
+      /levels up to 16/,
     );
     for (const level of [0, 2 ** 32, 1.5, {}]) {
       await assert.rejects(client.pinFeatureLevel(level), /Invalid level/);
@@ -282,9 +282,9 @@ Deno.test("the labels of the level and the pin are hidden and protected", () =>
       );
     }
     const other = await client.logs.create("other", {
-      labels: { [PIN_LABEL]: "15" },
+      labels: { [PIN_LABEL]: "16" },
     });
-    assert.deepEqual(other.labels, { [PIN_LABEL]: "15" });
+    assert.deepEqual(other.labels, { [PIN_LABEL]: "16" });
     assert.deepEqual(await levelAndPin(node), [2, 2]);
   }));
 

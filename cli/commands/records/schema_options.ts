@@ -28,7 +28,7 @@ export function schemaOptions(condition = "") {
 /** Creates the option --value-schema. */
 export function valueSchemaOption(condition = "") {
   const description =
-    `${condition}schema that encodes values, such as orders-value, orders-value:3 (a version), 17 (an ID) or orders-value#shop.Refund (a Protobuf message); or none (default: the topic's subject, usually TOPIC-value)`;
+    `${condition}schema that encodes values, such as orders-value, orders-value:3 (a version), 17 (an ID) or orders-value#shop.Refund (a Protobuf message); or none (default: that of the topic, usually TOPIC-value)`;
   return commandLineOnly(
     valueOption("--value-schema <schema>", description, parseSchemaChoice),
   ).helpGroup("Schemas:");
@@ -37,7 +37,7 @@ export function valueSchemaOption(condition = "") {
 /** Creates the option --key-schema. */
 export function keySchemaOption(condition = "") {
   const description =
-    `${condition}schema of keys, such as orders-key, orders-key:3 (a version) or 17 (an ID); or none (default: the topic's subject, usually TOPIC-key)`;
+    `${condition}schema of keys, such as orders-key, orders-key:3 (a version) or 17 (an ID); or none (default: that of the topic, usually TOPIC-key)`;
   return commandLineOnly(
     valueOption("--key-schema <schema>", description, parseSchemaChoice),
   ).helpGroup("Schemas:");

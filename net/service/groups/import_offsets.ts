@@ -49,14 +49,14 @@ export async function importOffsets(
   return { results: await Promise.all(results) };
 }
 
-/** Throws unless the caller may use a group. One that the import would have created counts as new. */
+/** Throws unless the caller may use a group. One without an owner counts as new. */
 function authorizeImport(
   raftGroup: RaftGroup,
   { peer }: Call,
   { name, owner }: { readonly name: string; readonly owner: string },
 ): void {
   if (owner !== "") parseName(owner, { kind: "user" });
-  if (store.findOwner(raftGroup, name) !== owner) {
+  if (store.findOwner(raftGroup, name) !== "") {
     return store.authorizeGroup(raftGroup, peer, name);
   }
   raftGroup.guard.authorizeSubject?.(peer);

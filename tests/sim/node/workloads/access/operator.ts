@@ -107,6 +107,8 @@ export class AccessOperator implements Workload {
     const expectRevision = this.#storedRevision;
     const result = await this.#machine.client.access.change(changes, {
       expectRevision,
+      // Some subjects are in the policy file, or reuse a name that owns a group.
+      force: true,
     });
     if (result.revision !== expectRevision + 1) {
       fail(`Access: revision ${result.revision} follows ${expectRevision}`);

@@ -38,6 +38,7 @@ import {
 } from "../../text/units.ts";
 import { describeCursor } from "../../../core/text/vocabulary.ts";
 import { quoteName } from "../../../core/names.ts";
+import { Subscription } from "../../../net/client/subscription.ts";
 
 /**
  * How often to acknowledge: after a number of records, or after an interval.
@@ -397,7 +398,9 @@ class AckBatcher implements Disposable {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     for (const [partition, nextOffset] of this.#nextOffsets) {
-      this.#subscription.ack(nextOffset, partition);
+      const source = this.#subscription;
+      if (source instanceof Subscription) source.ack(nextOffset);
+      else source.ack(nextOffset, partition);
     }
     this.#nextOffsets.clear();
     this.#unackedCount = 0;

@@ -35,6 +35,7 @@ export interface NumberedRecord {
 interface TargetOptions extends IdempotencyValues {
   readonly log: string;
   readonly topic?: string | undefined;
+  readonly partition?: number | undefined;
   readonly json?: boolean | undefined;
 }
 
@@ -54,7 +55,8 @@ export async function produceOnce(
   const target = topic === undefined ? { log } : { topic };
   const result = await client.produce(records, { ...settings, ...target });
   const { offset, duplicate } = result;
-  const partition = topic === undefined ? undefined : result.partition;
+  const namesTopic = (topic ?? options.partition) !== undefined;
+  const partition = namesTopic ? result.partition : undefined;
   if (duplicate) printNotice(DUPLICATE_NOTICE);
   if (options.json) printJson({ partition, offset, duplicate });
   else printLine(formatPosition({ partition, offset }));

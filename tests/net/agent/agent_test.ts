@@ -56,6 +56,7 @@ Deno.test("an agent with TLS enforces its ACL and keeps its records across a res
     await withAgent(options, async ({ client, lines }) => {
       const rootClient = client(root);
       assert.deepEqual(await produce(rootClient, "one", "two"), {
+        partition: 0,
         offset: 0,
         count: 2,
       });

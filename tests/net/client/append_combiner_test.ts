@@ -78,7 +78,11 @@ Deno.test("produce() gives each concurrent call its own offset or error", async 
           .catch(({ code }) => code);
       assert.deepEqual(
         await Promise.all([produce("a"), produce("b", "c"), produce("d")]),
-        [[0, 1], [1, 2], [3, 1]].map(([offset, count]) => ({ offset, count })),
+        [[0, 1], [1, 2], [3, 1]].map(([offset, count]) => ({
+          partition: 0,
+          offset,
+          count,
+        })),
       );
       assert.deepEqual(
         await Promise.all(

@@ -51,7 +51,7 @@ Deno.test("proglog topics and --topic accept any log name", () =>
     );
     assert.deepEqual((await root.logs.describe("own/1")).labels, { a: "b" });
     await expect("topics create t -p 2", /^created/);
-    await expect("produce --topic t -p 0 --idempotency-key a x", /^0\n$/);
+    await expect("produce --topic t -p 0 --idempotency-key a x", /^0:0\n$/);
     await expect("produce --topic t -p 1 y", /^1:0\n$/);
     await expect("consume --topic t -p 0 --cursor c --count 1", /^x\n$/);
     await expect(

@@ -9,8 +9,11 @@ Deno.test("a command prints a plan that loses something, and applies it only wit
     await expect("produce --topic orders a b c d", /0/);
     await expect("consume --topic orders --cursor billing --count 1", /a/);
     await expect("users create shop", /added/);
+    const pause = "--label proglog.retention-pause=confirmed";
+    await expect(`topics set orders ${pause}`, /changed/);
     for (
       const [line, plan] of [
+        ["topics release --all", "would release 1 paused partition"],
         ["topics trim orders --before 1", "would delete 1 record"],
         ["groups reset billing --to latest", "would move cursor billing"],
         ["groups delete billing", "would delete cursor billing"],

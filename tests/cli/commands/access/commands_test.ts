@@ -366,7 +366,10 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
   ) {
     const path = `${directory}/app.token`;
     Deno.writeTextFileSync(path, await expect("users create app", /added/));
-    await expect("users", /PROGLOG_AUTH_TOKEN is empty/, withToken(""));
+    await expect("users", /PROGLOG_AUTH_TOKEN is empty/, {
+      ...withToken(""),
+      code: 2,
+    });
     Deno.writeTextFileSync(
       `${directory}/config.yaml`,
       `token-file: ${path}\naddr: ${address}\ncontexts: { admin: { as: root } }`,

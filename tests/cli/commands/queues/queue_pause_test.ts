@@ -122,7 +122,7 @@ Deno.test("queues pause stops the assignment of jobs until queues resume", async
     }
     await assert.rejects(
       client.queues.pause({ ...MAIL, topic: "t" }),
-      /not both/,
+      /got both/,
     );
     assert.deepEqual(await listPaused(), []);
   });

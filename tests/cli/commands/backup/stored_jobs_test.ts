@@ -135,7 +135,11 @@ Deno.test("restore --topic reports no canceled or dead job as done", async (t) =
     await client.queues.job({ ...name, id, waitMs: 60_000 });
   }
   await worker.close();
-  await client.queues.discardJobs({ ...name, ids: ["discarded"] });
+  await client.queues.discardJobs({
+    ...name,
+    ids: ["discarded"],
+    state: "dead",
+  });
   const [whole, trimmed] = ["a", "b"].map((f) => `${cluster.directory}/${f}`);
   await run(cluster, `backup ${whole} --topic mail`);
   await client.trim({ log: "mail", before: 2 });

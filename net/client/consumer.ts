@@ -21,7 +21,7 @@ import {
 import { ProglogError } from "../../core/errors.ts";
 import { offsetAfter } from "../../core/log/record/batch_offsets.ts";
 import { selectByKey } from "../../core/log/record/key_filter.ts";
-import { explainReadTimeout } from "../rpc/local_read.ts";
+import { explainReadTimeout } from "../local_read.ts";
 import type { AppendTimes, Consistency, Start } from "../service/types.ts";
 import {
   APPEND_TIMES,

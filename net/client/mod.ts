@@ -40,6 +40,7 @@ export type {
   PlanScope,
   Preview,
 } from "./plan_scope.ts";
+export type { PlannedLog } from "../../core/cluster/retention/plan.ts";
 export type { FoundRecord, GetOptions } from "./get.ts";
 export { Logs } from "./logs.ts";
 export type {

@@ -19,7 +19,7 @@ import {
 import { asProglogError } from "../rpc/error_status.ts";
 import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
-import { explainReadTimeout } from "../rpc/local_read.ts";
+import { explainReadTimeout } from "../local_read.ts";
 import {
   decodeTopicFetchResponse,
   encodeTopicFetchRequest,

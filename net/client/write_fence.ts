@@ -9,7 +9,7 @@ import {
   type FencePosition,
   findRequiredPosition,
   formatStamp,
-} from "../rpc/write_fence.ts";
+} from "../write_fence.ts";
 
 /** The methods that change nothing, or only take jobs or start a session. */
 const READ_PATTERN =

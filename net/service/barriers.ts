@@ -11,7 +11,7 @@ import {
   throwNotDone,
 } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
-import { offerLocalRead } from "../rpc/local_read.ts";
+import { offerLocalRead } from "../local_read.ts";
 import type { Call, Consistency } from "./types.ts";
 import type { ServedLog } from "./replica.ts";
 import type { RaftGroup } from "./raft_group.ts";

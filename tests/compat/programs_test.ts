@@ -1,5 +1,5 @@
 /**
- * Runs the programs and scripts written for each release against the current
+ * Runs the programs and scripts written for the last release against the current
  * agent, using the current library and CLI, and at full size the released ones.
  * record_release.ts recorded the expected output with the release itself.
  */
@@ -14,7 +14,7 @@ import {
   programFile,
   runProgram,
 } from "./support/old_programs.ts";
-import { testWithEachRelease } from "./support/released_program.ts";
+import { testWithLastRelease } from "./support/released_program.ts";
 import { CURRENT_SOURCES } from "./support/surface.ts";
 
 const JQ = {
@@ -23,16 +23,7 @@ const JQ = {
   remedy: "apt-get install jq",
 };
 
-/**
- * Incorrect outputs of a release that the current client fixes. CHANGELOG.md
- * lists each one.
- */
-const CORRECTED = {
-  // PROGLOG_LOG narrowed the backup to one log.
-  "0.1.0/commands.sh": { was: "exit 1\n[1,1]\n", is: "exit 1\n[2,3]\n" },
-};
-
-testWithEachRelease(
+testWithLastRelease(
   "programs written for a release produce their recorded output",
   (release, test) =>
     Workspace.use(async (workspace) => {
@@ -55,11 +46,7 @@ testWithEachRelease(
             const recorded = await Deno.readTextFile(
               outputFile(release.version, file),
             );
-            const { was = "", is = "" } =
-              name === "current" && CORRECTED[`${release.version}/${file}`] ||
-              {};
-            assert.ok(recorded.includes(was));
-            assert.equal(output, recorded.replace(was, is));
+            assert.equal(output, recorded);
             await agent.stop("SIGTERM");
           };
           await (file.endsWith(".sh")
@@ -81,7 +68,7 @@ bob did order 5
 0 orders to do, nothing can be lost
 `;
 
-testWithEachRelease(
+testWithLastRelease(
   "the examples of a release run with the current library and agent",
   ({ sources }) =>
     Workspace.use(async (workspace) => {

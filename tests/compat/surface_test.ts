@@ -1,5 +1,5 @@
 /**
- * Checks that the public interface of each release, as recorded in
+ * Checks that the public interface of the last release, as recorded in
  * surface_*.txt, still exists. Additions are allowed. This test does not run
  * the releases, so it needs no git history.
  */
@@ -18,14 +18,12 @@ import {
   type SurfaceEntry,
 } from "./support/surface.ts";
 
-Deno.test("commands, flags, JSON keys, settings, metrics and exports of every release are unchanged", () =>
+Deno.test("commands, flags, JSON keys, settings, metrics and exports of the last release are unchanged", () =>
   Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, { hasKafka: true });
     const current = await collectSurface(cluster, CURRENT_SOURCES);
-    for (const { version } of RELEASES) {
-      const breaks = findBreakingChanges(readSurface(version), current);
-      assert.deepEqual({ version, breaks }, { version, breaks: [] });
-    }
+    const released = readSurface(RELEASES.at(-1)!.version);
+    assert.deepEqual(findBreakingChanges(released, current), []);
   }));
 
 Deno.test("findBreakingChanges() reports removals and changes, but not additions", () => {

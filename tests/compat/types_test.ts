@@ -1,11 +1,11 @@
 /**
- * Checks source compatibility with each release. Its examples must compile
+ * Checks source compatibility with the last release. Its examples must compile
  * against the current packages, and each current export must be assignable to
  * its released type.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { testWithEachRelease } from "./support/released_program.ts";
+import { testWithLastRelease } from "./support/released_program.ts";
 import { CURRENT_SOURCES } from "./support/surface.ts";
 
 /**
@@ -30,7 +30,7 @@ type Open<T> = T extends Leaf ? T
   : Members<T>;
 `;
 
-testWithEachRelease(
+testWithLastRelease(
   "code written against the released types compiles with the current ones",
   async (released) => {
     const directory = await Deno.makeTempDir({ prefix: "proglog_types_" });

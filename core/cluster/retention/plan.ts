@@ -61,6 +61,7 @@ export interface PlanTargets {
 
 /** A log that a change acts on. */
 export interface PlannedLog {
+  /** The ID of the log. */
   readonly id: number;
   /** The offset up to which a trim, a reset or a change of jobs reaches; otherwise 0. */
   readonly offset: number;

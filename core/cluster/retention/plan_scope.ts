@@ -13,17 +13,27 @@ import { crc32 } from "../../bytes/crc32.ts";
 import { ProglogError } from "../../errors.ts";
 import type { Plan, PlannedLog } from "./plan.ts";
 
-/** The targets and the losses of a plan. plan.proto describes the fields. */
+/** The targets and the losses of a plan. */
 export interface PlanScope {
+  /** The partitions that change. */
   readonly logs: readonly PlannedLog[];
+  /** The IDs of the nodes that are removed or overruled. */
   readonly nodes: readonly string[];
+  /** The hash of the name of each deleted group. */
   readonly groups: readonly number[];
+  /** The number of deleted records. */
   readonly records: number;
+  /** The number of records that readers miss, summed over all readers. */
   readonly skipped: number;
+  /** The number of records that readers read again, summed over all readers. */
   readonly repeatedRecords: number;
+  /** The number of open jobs that are deleted or interrupted. */
   readonly jobs: number;
+  /** The number of dead jobs that can no longer be retried. */
   readonly deadJobs: number;
+  /** The number of voters that may fail afterwards, if the change affects the voters. */
   readonly faultToleranceLeft?: number | undefined;
+  /** Whether writes since the dry run may raise the losses of an open-ended change. */
   readonly includesNewRecords: boolean;
 }
 

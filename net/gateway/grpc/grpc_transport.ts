@@ -31,7 +31,7 @@ import type {
 } from "../../service/requests/leader_transport.ts";
 import { callerTraceContext } from "../../service/requests/trace_context.ts";
 import { readStamp } from "../../service/requests/write_fences.ts";
-import { formatStamp } from "../../rpc/write_fence.ts";
+import { formatStamp } from "../../write_fence.ts";
 import type { Codec } from "../../rpc/codec.ts";
 import { getCodec } from "./codecs.ts";
 import { asProglogError } from "../../rpc/error_status.ts";

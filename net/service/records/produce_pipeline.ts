@@ -16,7 +16,7 @@ import { REQUEST_OVERHEAD_BYTES } from "../../../core/limits.ts";
 import { leaderRequestError, toCallerError } from "../../../core/outcomes.ts";
 import { releaseBytes } from "../../../core/bytes/releasable_bytes.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
-import { findRequiredPosition } from "../../rpc/write_fence.ts";
+import { findRequiredPosition } from "../../write_fence.ts";
 import type { Forwarder, LeaderTask } from "../requests/forward.ts";
 import type {
   ForwardedCall,

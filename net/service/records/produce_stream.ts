@@ -7,7 +7,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import { STREAM_IN_FLIGHT_BYTES_MAX } from "../../../core/limits.ts";
 import { withChildSpan } from "../../../core/trace.ts";
 import { checkCredential } from "../access/guard.ts";
-import type { FenceStamp } from "../../rpc/write_fence.ts";
+import type { FenceStamp } from "../../write_fence.ts";
 import { readStamp } from "../requests/write_fences.ts";
 import type { Node } from "../node.ts";
 import type {

@@ -9,7 +9,7 @@ import { assert } from "../../../core/assert.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import type { Repeatable } from "../../../core/outcomes.ts";
 import type { ApiMethod, Fields, Plain } from "../../rpc/types.ts";
-import { findRequiredPosition } from "../../rpc/write_fence.ts";
+import { findRequiredPosition } from "../../write_fence.ts";
 import { confirmCallerIsWaiting } from "./abandoned_calls.ts";
 import { failIfArchiveStalls } from "./archive_stall.ts";
 import { leaderBarrier } from "../barriers.ts";

@@ -38,7 +38,7 @@ import {
   type FenceStamp,
   parseStamp,
   staleStampError,
-} from "../../rpc/write_fence.ts";
+} from "../../write_fence.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { Call } from "../types.ts";
 

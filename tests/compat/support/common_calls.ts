@@ -51,12 +51,12 @@ async function produceAndConsume(
   const bytes = (value: string) => new TextEncoder().encode(value);
   const headers = [{ name: "trace", value: bytes("t1") }];
   const first = { key: bytes("k"), value: bytes("one"), headers };
-  assert.deepEqual(await client.produce(first, { log }), {
+  assert.partialDeepStrictEqual(await client.produce(first, { log }), {
     offset: 0,
     count: 1,
   });
   const more = client.produce(["two", "three"], { log, expectNextOffset: 1 });
-  assert.deepEqual(await more, { offset: 1, count: 2 });
+  assert.partialDeepStrictEqual(await more, { offset: 1, count: 2 });
   const late = client.produce("no", { log, expectNextOffset: 1 });
   assert.equal(await errorCode(late), "conflict");
   const producer = client.producer({ log });

@@ -105,7 +105,7 @@ export function clusterCommands(file: string): readonly CommandCase[] {
     },
     {
       command: "trim",
-      args: [...ON_LOG, "--before", "1", "--json"],
+      args: [...ON_LOG, "--before", "1", "--yes", "--json"],
       json: { done: true, records: 1 },
     },
     {
@@ -123,7 +123,10 @@ export function clusterCommands(file: string): readonly CommandCase[] {
       args: [file, "--json"],
       json: { logs: [{ name: LOG, lowest_offset: 1, next_offset: 6 }] },
     },
-    { command: "cursors delete", args: ["billing", ...ON_LOG, "--json"] },
+    {
+      command: "cursors delete",
+      args: ["billing", ...ON_LOG, "--yes", "--json"],
+    },
     {
       command: "logs describe",
       args: [LOG, "--json"],
@@ -150,8 +153,12 @@ export function clusterCommands(file: string): readonly CommandCase[] {
       json: { logs: [{ name: LOG }, { name: "shop/other" }] },
     },
     { command: "logs delete", args: ["shop/other", "--dry-run", "--json"] },
-    { command: "logs delete", args: ["shop/other"] },
-    { command: "logs delete", args: [LOG, "--json"], json: { done: true } },
+    { command: "logs delete", args: ["shop/other", "--yes"] },
+    {
+      command: "logs delete",
+      args: [LOG, "--yes", "--json"],
+      json: { done: true },
+    },
     { command: "consume", args: ON_LOG, codes: [1] },
     { command: "produce", args: ["--nonsense"], codes: [2] },
     { command: "servers", args: ["--json"], json: { servers: [{}, {}, {}] } },

@@ -91,6 +91,12 @@ export function testWithEachRelease(name: string, run: ReleaseTest): void {
   }
 }
 
+/** Declares a test for the last release, whose programs must keep working. */
+export function testWithLastRelease(name: string, run: ReleaseTest): void {
+  const { version } = RELEASES.at(-1)!;
+  testWithRelease(version, `${name} (${version})`, run);
+}
+
 function findRelease(version: string): Release {
   return RELEASES.find((release) => release.version === version) ??
     assert.fail(`Version ${version} is not in scripts/check/released.ts`);

@@ -1,6 +1,6 @@
 /** Tests the leader's side of the order of a client's writes. */
 import assert from "node:assert/strict";
-import { formatStamp, parseStamp } from "../../../../net/rpc/write_fence.ts";
+import { formatStamp, parseStamp } from "../../../../net/write_fence.ts";
 import { WriteFences } from "../../../../net/service/requests/write_fences.ts";
 
 const TERM = 7;

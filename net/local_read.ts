@@ -1,6 +1,5 @@
 /** The way out of a read that fails because no leader confirms it. */
-import { isProglogError, ProglogError } from "../../core/errors.ts";
-import type { Consistency } from "./types.ts";
+import { isProglogError, ProglogError } from "../core/errors.ts";
 
 const REMEDY =
   'a read with the consistency "local" needs no majority, but may miss the newest records';
@@ -18,7 +17,7 @@ export function offerLocalRead(cause: ProglogError): ProglogError {
  */
 export function explainReadTimeout<E>(
   error: E,
-  consistency: Consistency,
+  consistency: string,
 ): E | ProglogError {
   const isWaiting = isProglogError(error, "deadline_exceeded") &&
     consistency !== "local";

@@ -2,8 +2,8 @@
  * The header with which a client orders its writes, and the leader's refusal of it.
  * net/service/requests/write_fences.ts explains the protocol.
  */
-import { WRITE_FENCE } from "../../core/call_headers.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { WRITE_FENCE } from "../core/call_headers.ts";
+import { ProglogError } from "../core/errors.ts";
 
 /** The numbers that a write must carry for the leader to run it. */
 export interface FencePosition {

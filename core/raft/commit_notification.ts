@@ -34,7 +34,12 @@ export function areCommitsAwaited(state: RaftState): boolean {
 export function awaitCommits(state: RaftState): void {
   const isAlreadyRequested = areCommitsAwaited(state);
   state.lastCommitWaitAtMs = state.nowMs;
-  if (isAlreadyRequested || state.leaderId === undefined) return;
+  if (!isAlreadyRequested) notifyLeader(state);
+}
+
+/** Sends a follower's leader a heartbeat response that it has not asked for. */
+export function notifyLeader(state: RaftState): void {
+  if (state.role.kind !== "follower" || state.leaderId === undefined) return;
   // Queue this response behind any acknowledgements that are waiting for a
   // sync. They still allow deferred notifications, and would otherwise override
   // it.
@@ -44,6 +49,7 @@ export function awaitCommits(state: RaftState): void {
     round: 0,
     lastIndex: state.entries.lastIndex,
     acknowledged: "kept",
+    ...getCommitPreference(state),
   });
 }
 

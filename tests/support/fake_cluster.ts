@@ -91,7 +91,7 @@ export function fakeGroup(): GroupReplica {
     tables: new TableGate({ sections, featureGate: { require: reject } }),
     restored,
     restoredLogs: { check: () => Promise.resolve() },
-    backupLeases: new BackupLeases({ monotonicMs: () => 0 }),
+    backupLeases: new BackupLeases({ monotonicMs: () => 0 }, () => undefined),
     features: sections.features,
     featureGate: {
       status: { ...sections.features.current, pin: undefined },

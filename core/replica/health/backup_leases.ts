@@ -20,12 +20,15 @@ interface Lease {
 /** The requests of backups that have yet to read compacted logs on this node. */
 export class BackupLeases {
   readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #onAcquire: () => void;
   readonly #leases = new Set<Lease>();
   /** The backups whose next request is due, and the monotonic time at which they expire. */
   #expected = { count: 0, expiresAtMs: -Infinity };
 
-  constructor(clock: Pick<Clock, "monotonicMs">) {
+  /** `onAcquire` is called for each new lease, of which the leader must learn at once. */
+  constructor(clock: Pick<Clock, "monotonicMs">, onAcquire: () => void) {
     this.#clock = clock;
+    this.#onAcquire = onAcquire;
   }
 
   /** Whether compaction could overtake a backup that this node serves. */
@@ -48,6 +51,7 @@ export class BackupLeases {
       expiresAtMs: clock.monotonicMs() + COMPACTION_DELAY_MAX_MS,
     };
     this.#leases.add(lease);
+    this.#onAcquire();
     if (request === "next" && this.#expectedCount > 0) {
       this.#expected.count -= 1;
     }

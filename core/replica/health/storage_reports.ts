@@ -43,6 +43,7 @@ export interface StorageReportsParts {
   readonly loop: {
     readonly leadership: Readonly<Leadership>;
     readonly raft: Pick<Raft, "configuration">;
+    sendReport(): void;
   };
   readonly space: DiskSpace;
   readonly missing: MissingRecords;
@@ -85,7 +86,10 @@ export class StorageReports {
 
   constructor(parts: StorageReportsParts) {
     this.#parts = parts;
-    this.backupLeases = new BackupLeases(parts.options.clock);
+    this.backupLeases = new BackupLeases(
+      parts.options.clock,
+      () => parts.loop.sendReport(),
+    );
   }
 
   /** The state of this node's own storage. */

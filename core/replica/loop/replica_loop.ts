@@ -85,6 +85,7 @@ export class ReplicaLoop {
   #raft!: ReplicaRaft;
   #calls: QueuedCall[] = [];
   #isRunning = false;
+  #isReportDue = false;
   /** Whether another turn has been requested. */
   #isTurnRequested = false;
   #running: Promise<void> = Promise.resolve();
@@ -209,6 +210,12 @@ export class ReplicaLoop {
     if (!this.#raft.areCommitsAwaited) this.wake();
   }
 
+  /** Sends this follower's storage report in the next turn, ahead of any heartbeat. */
+  sendReport(): void {
+    this.#isReportDue = true;
+    this.wake();
+  }
+
   /** Stops the loop, drops queued messages and rejects queued calls. */
   stop(): void {
     this.#isStopped = true;
@@ -285,7 +292,9 @@ export class ReplicaLoop {
     if (isFollower && !this.#isPaused) {
       const isAwaited = reader.hasWaiters || requests.isCommitAwaited;
       if (isAwaited) this.#raft.awaitCommits(nowMs);
+      if (this.#isReportDue) this.#raft.notifyLeader(nowMs);
     }
+    this.#isReportDue = false;
     const received = this.#messages.takeAll();
     if (!this.#isPaused) {
       for (const message of received) this.#raft.step(message, nowMs);

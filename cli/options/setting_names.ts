@@ -7,7 +7,7 @@ export const SETTING_NAMES: ReadonlySet<string> = new Set(
   `addr as token-file context tls-cert-file tls-key-file tls-ca-file insecure
   timeout cluster-id otlp-endpoint json config-file key header delay file
   key-separator delimiter log batch json-input json-base64 offset since until
-  consistency follow count raw format table cursor ack-every exec exec-batch
+  consistency allow-missed-deletions follow count raw format table cursor ack-every exec exec-batch
   from to port listen read-only login behind-proxy proxy-hops
   queue workers by-key max-attempts retry-after
   job-timeout lease requeue dry-run yes before watch dir events base-port

@@ -83,7 +83,10 @@ async function sendAll(cluster: AccessCluster, node = cluster.leader) {
 
 function changeAccess(cluster: AccessCluster, ...changes) {
   return cluster.settled(
-    cluster.leader.service.access.change(callAs("bob"), { changes }),
+    cluster.leader.service.access.change(callAs("bob"), {
+      changes,
+      force: true,
+    }),
   );
 }
 

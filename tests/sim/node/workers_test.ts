@@ -97,7 +97,7 @@ Deno.test("a worker rejects invalid fallbacks before it starts", async () => {
   assert.throws(() => work([client.queue("a")]), /topic "a" twice/);
   const options = { queue: "q", fallbackTopics: ["a"] };
   assert.throws(() => client.topic("a").work(options), /topic "a" twice/);
-  assert.throws(() => client.work(options), /none with client.work/);
+  assert.throws(() => client.work(options), /none without the option "topic"/);
 });
 
 Deno.test("Job.postpone() runs a job again after its delay, and uses no attempt", async () => {

@@ -67,10 +67,10 @@ Deno.test("consume reads several topics", async (t) => {
     assert.deepEqual(await cluster.values("default"), ["0"]);
   });
 
-  await t.step("but the last of a repeated --topic wins", async () => {
-    const { out, err } = await run("-t orders-us -t refunds");
-    assert.equal(out, "2\n");
-    assert.match(err, /--topic 'orders-us,refunds'/);
+  await t.step("but a repeated --topic is refused", async () => {
+    const { code, out, err } = await run("-t orders-us -t refunds");
+    assert.deepEqual([code, out], [2, ""]);
+    assert.match(err, /conflicts with --topic "refunds"/);
   });
 
   await t.step("or says why it cannot", async () => {

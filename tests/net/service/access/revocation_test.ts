@@ -4,7 +4,7 @@ import { fromBinary, fromJson, toBinary } from "@bufbuild/protobuf";
 import { outcomeOf, type ProglogError } from "../../../../core/errors.ts";
 import { Metadata } from "../../../../net/protocol/grpc/metadata.ts";
 import { asProglogError } from "../../../../net/rpc/error_status.ts";
-import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
+import { Consistency, Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Consumers } from "../../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
@@ -222,7 +222,10 @@ Deno.test("a forwarded append is acknowledged if its token is revoked in flight"
 });
 
 const PRODUCE = [Log.method.produce, { log, record }] as const;
-const CONSUME = [Log.method.consume, { log }] as const;
+const CONSUME = [Log.method.consume, {
+  log,
+  consistency: Consistency.LOCAL,
+}] as const;
 const SERVERS = [Log.method.getServers, {}] as const;
 const AGE = { ageMaxMs: 5_000 };
 

@@ -134,13 +134,23 @@ Deno.test("encodeProduceRequest() is read by the generated code", () => {
 
 Deno.test("encodeProduceResponse() and its decoder agree with the generated code", async () => {
   await fc.assert(
-    fc.property(numbers, fc.integer({ min: 1, max: 1e6 }), (offset, count) => {
-      const bytes = encodeProduceResponse({ offset, count });
-      const message = fromBinary(ProduceResponseSchema, bytes);
-      assert.equal(message.offset, BigInt(offset));
-      assert.equal(Math.max(1, message.count), count);
-      assert.deepEqual(decodeProduceResponse(bytes), { offset, count });
-    }),
+    fc.property(
+      numbers,
+      fc.integer({ min: 1, max: 1e6 }),
+      fc.nat(999),
+      (offset, count, partition) => {
+        const bytes = encodeProduceResponse({ offset, count, partition });
+        const message = fromBinary(ProduceResponseSchema, bytes);
+        assert.equal(message.offset, BigInt(offset));
+        assert.equal(Math.max(1, message.count), count);
+        assert.equal(message.partition, partition);
+        assert.deepEqual(decodeProduceResponse(bytes), {
+          offset,
+          count,
+          partition,
+        });
+      },
+    ),
   );
 });
 

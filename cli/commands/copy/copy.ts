@@ -48,6 +48,11 @@ import {
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
 
+const NOTHING_COPIED: Report = {
+  json: { copied: 0 },
+  text: "Nothing was copied",
+};
+
 /** The options that apply to only one kind of source. */
 const NATIVE_OPTIONS = ["topic", "offset"];
 const KAFKA_OPTIONS = ["kafka-config", "include", "exclude", "dry-run"];
@@ -263,27 +268,30 @@ async function copyBetween(
 ): Promise<Report> {
   const { source, target, signal } = sides;
   const { topic, follow } = command.opts();
+  const outageOptions = {
+    signal,
+    onWait: createOutageReporter(),
+    reconnectTimeoutMs: follow ? readReconnectTimeoutMs(command) : 0,
+  };
   // Contact both clusters first. This obtains their IDs, and fails on a wrong
   // address, which --follow would otherwise retry forever.
   for (const { client } of [source, target]) {
-    await retryAtStartup(client, () => client.servers(), {
-      signal,
-      onWait: createOutageReporter(),
-      reconnectTimeoutMs: follow ? readReconnectTimeoutMs(command) : 0,
-    }).catch((error) => {
-      if (client === source.client) suggestKafka(command, error);
-      throw error;
-    });
-    if (signal.aborted) {
-      return { json: { copied: 0 }, text: "Nothing was copied" };
-    }
+    await retryAtStartup(client, () => client.servers(), outageOptions).catch(
+      (error) => {
+        if (client === source.client) suggestKafka(command, error);
+        throw error;
+      },
+    );
+    if (signal.aborted) return NOTHING_COPIED;
   }
   rejectSelfCopy(source, target);
   const [prefix = ""] = source.log.split("*");
   const isSameCluster = source.client.clusterId === target.client.clusterId;
   if (isSameCluster && prefix === source.log) {
     const names = { from: source.log, to: target.log };
-    await checkCopyKeepsDenials(target.client, names);
+    const check = () => checkCopyKeepsDenials(target.client, names);
+    await retryAtStartup(target.client, check, outageOptions);
+    if (signal.aborted) return NOTHING_COPIED;
   }
   await warnOfIncompleteRestores(
     source.client,

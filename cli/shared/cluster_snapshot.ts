@@ -25,6 +25,7 @@ import { pause } from "../terminal/lines.ts";
 import { withClient } from "./connection.ts";
 import { findCurrentLeader } from "./current_leader.ts";
 import type { ClientOptions } from "../options/options.ts";
+import { compareVersions } from "../../core/text/versions.ts";
 
 /** How long to wait for a node before treating it as unreachable. */
 const NODE_TIMEOUT_MS = 2_000;
@@ -131,7 +132,7 @@ export function formatVersions({ nodes }: ClusterSnapshot): string | undefined {
   );
   const versions = Map.groupBy(reachable, ({ version }) => version);
   if (versions.size < 2) return undefined;
-  return [...versions].sort(([a], [b]) => a < b ? -1 : 1)
+  return [...versions].sort(([a], [b]) => compareVersions(a, b))
     .map(([version, nodes]) =>
       `${version} on ${nodes.map(({ name }) => name).join(", ")}`
     ).join(", ");

@@ -7,6 +7,7 @@ import { getChainExpiryMs } from "../../shared/node_problems.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
 import type { LogInfo, NodeStatus } from "./messages.ts";
 import { formatBytes, formatDuration, pluralize } from "./format.ts";
+import { compareVersions } from "../../../core/text/versions.ts";
 
 /** A certificate is highlighted if it expires in fewer than this many days. */
 const EXPIRY_WARNING_DAYS = 30;
@@ -32,7 +33,9 @@ export function summarizeCluster(
   );
   const [firstNode] = nodes;
   if (firstNode === undefined) return [];
-  const versions = [...new Set(nodes.map(({ version }) => version))].sort();
+  const versions = [...new Set(nodes.map(({ version }) => version))].sort(
+    compareVersions,
+  );
   const expiries = nodes.map(getChainExpiryMs)
     .filter((expiryMs) => expiryMs > 0);
   const daysLeft = Math.floor((Math.min(...expiries) - nowMs) / DAY_MS);

@@ -14,6 +14,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+import { compareVersions } from "../../../core/text/versions.ts";
 import {
   extractReleaseSources,
   formatMissingHistory,
@@ -105,6 +106,6 @@ function findRelease(version: string): Release {
 /** Returns the highest level among the features that a release has. */
 function findLevel(release: Release): number {
   const isIncluded = ({ version }: { version: string }) =>
-    version.localeCompare(release.version, "en", { numeric: true }) <= 0;
+    compareVersions(version, release.version) <= 0;
   return Object.values(FEATURES).findLast(isIncluded)!.level;
 }

@@ -93,7 +93,7 @@ function checkScope(scope: PlanScope, name: string): PlanScope {
     repeatedRecords: count("repeatedRecords"),
     jobs: count("jobs"),
     deadJobs: count("deadJobs"),
-    faultToleranceLeft: optional(checkInteger)(
+    faultToleranceLeft: checkInteger(
       faultToleranceLeft,
       `${name}.faultToleranceLeft`,
     ),
@@ -131,7 +131,7 @@ export function toModeFields(mode: ChangeMode | undefined): ModeFields {
     repeatedRecords: BigInt(scope.repeatedRecords),
     jobs: BigInt(scope.jobs),
     deadJobs: BigInt(scope.deadJobs),
-    ...faultToleranceLeft !== undefined && { faultToleranceLeft },
+    faultToleranceLeft,
     includesNewRecords: scope.includesNewRecords,
   };
   return { dryRun: false, confirmed };
@@ -150,7 +150,7 @@ export function toConfirmable(wire: WireScope | undefined): Confirmable {
     repeatedRecords: Number(wire.repeatedRecords),
     jobs: Number(wire.jobs),
     deadJobs: Number(wire.deadJobs),
-    ...faultToleranceLeft !== undefined && { faultToleranceLeft },
+    faultToleranceLeft,
     includesNewRecords,
   };
   return { scope };

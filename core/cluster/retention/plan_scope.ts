@@ -31,8 +31,8 @@ export interface PlanScope {
   readonly jobs: number;
   /** The number of dead jobs that can no longer be retried. */
   readonly deadJobs: number;
-  /** The number of voters that may fail afterwards, if the change affects the voters. */
-  readonly faultToleranceLeft?: number | undefined;
+  /** The number of voters that may fail afterwards, or 0 if the change affects no voter. */
+  readonly faultToleranceLeft: number;
   /** Whether writes since the dry run may raise the losses of an open-ended change. */
   readonly includesNewRecords: boolean;
 }
@@ -65,7 +65,7 @@ export function getScope(plan: Plan): PlanScope {
     repeatedRecords: sum("repeated"),
     jobs: (plan.jobs ?? 0) + (plan.storedJobs?.count ?? 0),
     deadJobs: plan.letters ?? 0,
-    faultToleranceLeft: plan.voters?.after.faultToleranceLeft,
+    faultToleranceLeft: plan.voters?.after.faultToleranceLeft ?? 0,
     includesNewRecords: false,
   };
 }
@@ -135,8 +135,8 @@ function findGreaterLoss(
   if (scope.repeatedRecords > 0 && confirmed.repeatedRecords === 0) {
     return `the number of repeated records has risen from 0 to ${scope.repeatedRecords} since the preview`;
   }
-  const tolerance = scope.faultToleranceLeft ?? Infinity;
-  if (tolerance < (confirmed.faultToleranceLeft ?? -Infinity)) {
+  const tolerance = scope.faultToleranceLeft;
+  if (tolerance < confirmed.faultToleranceLeft) {
     return `the number of failures that the cluster would tolerate has fallen from ${confirmed.faultToleranceLeft} to ${tolerance} since the preview`;
   }
   return undefined;

@@ -231,6 +231,12 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
   },
   {
     apis: ["DescribeConfigs"],
+    cases: ["broker"],
+    fields: { "configs[offsets.retention.minutes].value": [10080, 2147483647] },
+    reason: "By default, a group keeps its offsets while their records exist.",
+  },
+  {
+    apis: ["DescribeConfigs"],
     cases: ["broker", "topic*"],
     fields: {
       "configs[(max.message|message.max).bytes].value": [1048588, 4193280],

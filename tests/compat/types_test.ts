@@ -95,7 +95,8 @@ async function generateChecks(sources: string): Promise<string> {
   const paths = Object.values<string>(JSON.parse(config).exports);
   const modules = paths.map((path) => join(sources, path));
   const { nodes } = JSON.parse(await deno(["doc", "--json", ...modules]));
-  const internal = new Set<string>();
+  // A program passes only instances of the current class here, never its own.
+  const internal = new Set(["fallbackQueues"]);
   const lines = await Promise.all(modules.map(async (module, n) => {
     const values = Object.keys(await import(module));
     const { symbols } = nodes[`file://${module}`];

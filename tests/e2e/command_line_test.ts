@@ -69,7 +69,9 @@ Deno.test("consume --key prints only the records with that exact key, in every f
     };
     assert.equal(await consumeKey("anna"), "1\n4\n6\n");
     assert.equal(await consumeKey("änna"), "5\n");
-    assert.equal(await consumeKey(""), "no key\n");
+    // An empty key is probably an unset variable.
+    const empty = await workspace.run(["consume", "--key", "", ...address]);
+    assert.equal(empty.code, 2);
     assert.equal(await consumeKey("carl"), "");
     assert.equal(
       await consumeKey("anna", "--count", "2", "--follow"),

@@ -30,8 +30,9 @@ export const QUEUE_CONTENTS: ClusterContents = {
     "keyed": { nextOffset: 5 },
   },
   cursors: {
-    "jobs mail": { nextOffset: 2 },
-    "keyed ordered": { nextOffset: 0 },
+    // A cursor passes the jobs that have moved to its queue's store.
+    "jobs mail": {},
+    "keyed ordered": {},
   },
 };
 

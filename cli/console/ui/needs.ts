@@ -72,7 +72,10 @@ export const NEEDS = {
   /** Retrying a dead job, with or without a correction. */
   retryDeadJob: (queue: Reader): Need[] => [
     onLog("produce", queue),
-    onReader("consume", "queue", queue),
+    {
+      question: onReader("describe", "queue", queue).question,
+      grant: onReader("consume", "queue", queue).grant,
+    },
   ],
   /** Correcting an open job, which discards it and then retries it as a dead job. */
   correctOpenJob: (queue: Reader): Need[] => [

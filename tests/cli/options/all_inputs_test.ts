@@ -336,6 +336,18 @@ testEach(
   },
 );
 
+/** Returns the words of an option, and of the options without which it has no effect. */
+function toEffectiveWords(command: Command, name: string): string[] {
+  const rule = INEFFECTIVE_RULES.find(({ command: path, options, when }) =>
+    path === commandPath(command) && when === "without" &&
+    options.includes(name)
+  );
+  return [
+    ...toWords(findOption(command, name)),
+    ...rule ? toEffectiveWords(command, rule.others[0]) : [],
+  ];
+}
+
 testEach(
   "every command refuses options that have no effect in combination",
   function* (command) {
@@ -344,7 +356,7 @@ testEach(
         of INEFFECTIVE_RULES
     ) {
       if (resolveAlias(path) !== resolveAlias(commandPath(command))) continue;
-      const [other] = others.map((name) => toWords(findOption(command, name)));
+      const other = toEffectiveWords(command, others[0]);
       for (const name of options) {
         const alone = toWords(findOption(command, name));
         const isConflict = findOption(command, name).conflictsWith.includes(

@@ -66,7 +66,7 @@ let isPostponed = false;
 const worker = mail.work((job) => {
   if (isPostponed) return `sent to ${job.data.to}`;
   isPostponed = true;
-  return job.postpone({ delayMs: 1 });
+  return job.postpone({ afterMs: 1 });
 });
 print("a replaced and postponed job", await mail.waitFor("reminder"));
 await worker.close();

@@ -4,7 +4,6 @@ import {
   flag,
   invalidArgumentError,
   listOf,
-  optional,
   text,
   uint32,
   wholeNumber,

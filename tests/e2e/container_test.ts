@@ -159,7 +159,7 @@ async function oneNode(createProject): Promise<void> {
   assert.match(await shell(compose, "proglog status").output(), /^healthy/);
   const rules = await shell(
     compose,
-    "proglog access revoke '*anonymous' 'all:transaction:*' >/dev/null; proglog access export",
+    "proglog access revoke '*anonymous' 'all:transaction:*' --yes >/dev/null; proglog access export",
   ).output();
   assert.deepEqual(rules.match(/(?<=^allow \*anonymous ).*/gm).sort(), [
     "all:*",

@@ -131,7 +131,9 @@ const KCAT_STEPS: Record<string, (cluster: KafkaCluster) => Promise<void>> = {
   async "logs in with a password and each mechanism"(cluster) {
     const password = "pass,=wörd";
     await using client = clusterClient(cluster.nodes);
-    await client.access.setPassword({ subject: "alice", password });
+    await client.access.setPassword({ subject: "alice", password }, {
+      force: true,
+    });
     await cluster.nodes.run("logs", "create", "alice-login");
     for (const mechanism of ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]) {
       const settings = {

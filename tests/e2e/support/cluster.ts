@@ -140,6 +140,7 @@ export class Cluster {
     const kafkaArgs = kafkaPort
       ? ["--kafka-addr", `127.0.0.1:${kafkaPort}`]
       : [];
+    const ownArgs = overrideFlags(commonArgs?.(name) ?? [], args);
     const agent = await this.workspace.agent({
       name,
       ...this.location(name),
@@ -147,7 +148,7 @@ export class Cluster {
       ...(dataDirectory && { dataDirectory: dataDirectory(name) }),
       ...(env && { env: env(name) }),
       ...(program && { program: program(name) }),
-      args: [...kafkaArgs, ...commonArgs?.(name) ?? [], ...args],
+      args: overrideFlags(kafkaArgs, ownArgs),
     });
     this.#agents.set(name, agent);
     return agent;
@@ -278,4 +279,19 @@ export async function fetchLogStatus(
     useProtoFieldName: true,
     alwaysEmitImplicit: true,
   }) as unknown as LogJson;
+}
+
+/** Appends flags to others, and drops those that they replace, which an agent would refuse. */
+function overrideFlags(
+  defaults: readonly string[],
+  overrides: readonly string[],
+): string[] {
+  const toFlag = (word: string) => /^--[^=]+/.exec(word)?.[0];
+  const replaced = new Set(overrides.flatMap((word) => toFlag(word) ?? []));
+  let flag: string | undefined;
+  // A word that is no flag is the value of the one before it.
+  const kept = defaults.filter((word) =>
+    !replaced.has(flag = toFlag(word) ?? flag)
+  );
+  return [...kept, ...overrides];
 }

@@ -12,6 +12,7 @@ import {
 import { ANONYMOUS } from "../../core/cluster/access/types.ts";
 import {
   callback,
+  type Check,
   type Checks,
   flag,
   internal,
@@ -82,6 +83,7 @@ export interface ClientOptions {
   /**
    * A bearer token from `proglog users create`, used instead of a client
    * certificate. It needs TLS, so `tls` must have the CA and no client certificate.
+   * If this property or `tokenFile` is present, one of them must have a value.
    */
   readonly token?: string | undefined;
   /**
@@ -158,9 +160,9 @@ export interface ClientOptions {
 const CLIENT_OPTION_CHECKS = {
   // An undefined `addrs` must not select the default cluster.
   addrs: whenPresent("addrs", checkAddresses),
-  tls: optional(checkTls),
-  token: optional(text),
-  tokenFile: optional(text),
+  tls: credential(checkTls, ["addrs", "token", "tokenFile"]),
+  token: credential(text, ["tokenFile"]),
+  tokenFile: credential(text, ["token"]),
   timeoutMs: optional(milliseconds),
   messageBytesMax: optional(limit),
   clusterId: omittable(nonEmptyText),
@@ -176,6 +178,26 @@ const CLIENT_OPTION_CHECKS = {
   isAnonymous: internal(flag),
   trace: internal((value) => value as Trace),
 } satisfies Checks<ClientOptions>;
+
+/**
+ * Wraps the check of a credential, which must have a value unless one of `alternatives`
+ * has. An unset variable would otherwise select a certificate, which may be that of root.
+ */
+function credential<T>(
+  check: Check<T>,
+  alternatives: readonly (keyof ClientOptions)[],
+): Check<T | undefined> {
+  return (value, name, options = {}) => {
+    if ((value ?? "") !== "") return check(value, name);
+    if (!(name in options) || alternatives.some((key) => options[key])) {
+      return undefined;
+    }
+    throw invalidArgumentError(name, {
+      actual: value === "" ? '""' : `${value}`,
+      expected: "a value (omit the option to use the default credentials)",
+    });
+  };
+}
 
 /** Validates a non-empty list of addresses. Throws `invalid_argument`. */
 function checkAddresses(value: unknown, name: string): string[] {

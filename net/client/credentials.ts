@@ -18,7 +18,8 @@ import {
 import type { CertificateMaterial } from "../../certs/material.ts";
 import { formatCertificates, parseCertificates } from "../../certs/pem.ts";
 import { readPem } from "../auth/pem_file.ts";
-import { readText } from "../os/files.ts";
+import { containsToken } from "../../core/text/redaction.ts";
+import { pathExists, readText } from "../os/files.ts";
 import type { DialMaterial } from "../transport/connector.ts";
 import { ProglogError } from "../../core/errors.ts";
 
@@ -126,7 +127,8 @@ export function loadCredentials(
   };
 }
 
-function loadToken(
+/** Returns the token of the options, if any. No error contains it. */
+export function loadToken(
   { token, tokenFile }: CredentialOptions,
 ): string | undefined {
   if (tokenFile === undefined) {
@@ -138,7 +140,21 @@ function loadToken(
       expected: '"token" or "tokenFile"',
     });
   }
+  if (containsToken(tokenFile) && !pathExists(tokenFile)) {
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot read the token file: its path is a token; give the path of a file that contains the token, or set PROGLOG_AUTH_TOKEN",
+      { details: { argument: "tokenFile" } },
+    );
+  }
   const content = readText(tokenFile, { noun: "token file", kind: "tokens" });
+  if (content.trim() === "") {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot use the token file ${tokenFile}: it is empty; write the output of "proglog users token create NAME" to it`,
+      { details: { argument: "tokenFile" } },
+    );
+  }
   return checkToken(content, `token in ${tokenFile}`);
 }
 

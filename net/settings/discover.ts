@@ -30,7 +30,11 @@ import {
   selectContext,
   toVariableName,
 } from "./sources.ts";
-import { selectToken, type TokenSetting } from "./token.ts";
+import {
+  checkNoCredentialIntended,
+  selectToken,
+  type TokenSetting,
+} from "./token.ts";
 import {
   checkLiteral,
   configEntries,
@@ -93,6 +97,9 @@ export async function discoverCluster(
   }
   const bearer = needs === "certificate" &&
     selectToken(getSingleValue(settings("token-file")), { env, context });
+  const isRoot = needs === "certificate" && !bearer &&
+    (settings("as") ?? settings("tls-cert-file")) === undefined;
+  if (isRoot) checkNoCredentialIntended(env);
   const tls = findTlsFiles(settings, {
     needs: bearer ? "ca" : needs,
     env,
@@ -102,7 +109,7 @@ export async function discoverCluster(
 }
 
 function readProcessVariable(name: string): string | undefined {
-  return process.env[name] || (name === "HOME" ? homedir() : undefined);
+  return name === "HOME" ? process.env[name] || homedir() : process.env[name];
 }
 
 /**

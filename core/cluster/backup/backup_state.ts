@@ -243,6 +243,7 @@ function findContentLevel(sections: Sections): LevelVersion {
   if (logs.hiddenCount > logs.ledgers.size) used.push(FEATURES.jobStores);
   if (hasJobHistory) used.push(FEATURES.jobHistory);
   if (sections.access.isGrantsOnly) used.push(FEATURES.grantsOnly);
+  if (sections.queues.hasPrivateQueue) used.push(FEATURES.privateQueues);
   if ([...logs.ids()].some((id) => mayHaveGaps(logs.settings(id)!))) {
     used.push(FEATURES.packs);
   }

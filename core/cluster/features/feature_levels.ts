@@ -211,6 +211,11 @@ export const FEATURES = {
     name: "the table of logouts",
     section: LOGOUTS,
   },
+  privateQueues: {
+    level: 16,
+    version: "0.10.0",
+    name: "the private queues of readers",
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -67,7 +67,14 @@ export type Outcome =
   };
 
 /** A command for the queues section. */
-export type QueueCommand = ValueOf<typeof COMMAND>;
+export type QueueCommand =
+  | Exclude<StoredCommand, { kind: "open" | "open_private" }>
+  | Extract<StoredCommand, { kind: "open" }> & {
+    /** Whether a new queue is private, and a private one stays so. It requires level 16. */
+    readonly isPrivate?: boolean;
+  };
+
+type StoredCommand = ValueOf<typeof STORED_COMMAND>;
 
 const RANGE_FIELDS = { offset: varint, count: varint } as const;
 const RETRY_FIELDS = {
@@ -114,21 +121,24 @@ const OPTIONAL_BOOLEAN: Layout<boolean | undefined> = convert(u8, {
 export const QUEUE_FIELDS = { ...CURSOR_FIELDS, epoch: varint } as const;
 
 const OPEN_CODE = 1;
+const OPEN_PRIVATE_CODE = 7;
 
-const COMMAND = union({
+const OPEN_FIELDS = {
+  ...CURSOR_FIELDS,
+  /** The initial offset, used if the cursor does not exist. */
+  offset: varint,
+  attemptsMax: optionalVarint,
+  retryMs: optionalVarint,
+  isByKey: OPTIONAL_BOOLEAN,
+  createdBy: text,
+} as const;
+
+const STORED_COMMAND = union({
   /**
    * Turns a cursor into a queue, or changes the `QueueSettings` of an existing
    * queue. A setting that is undefined is left unchanged.
    */
-  open: variant(OPEN_CODE, {
-    ...CURSOR_FIELDS,
-    /** The initial offset, used if the cursor does not exist. */
-    offset: varint,
-    attemptsMax: optionalVarint,
-    retryMs: optionalVarint,
-    isByKey: OPTIONAL_BOOLEAN,
-    createdBy: text,
-  }),
+  open: variant(OPEN_CODE, OPEN_FIELDS),
   settle: variant(2, { ...QUEUE_FIELDS, outcomes: listToEnd(OUTCOME) }),
   /**
    * Confirms that the queue's dead letters (permanently failed jobs) up to
@@ -142,7 +152,22 @@ const COMMAND = union({
    * requires feature level 15.
    */
   reserve: variant(6, { ...QUEUE_FIELDS, endOffset: varint }),
+  open_private: variant(OPEN_PRIVATE_CODE, OPEN_FIELDS),
 });
+
+const COMMAND: Layout<QueueCommand> = convert<QueueCommand, StoredCommand>(
+  STORED_COMMAND,
+  {
+    toStored: (command) =>
+      command.kind === "open" && command.isPrivate
+        ? { ...command, kind: "open_private" }
+        : command,
+    fromStored: (stored) =>
+      stored.kind === "open_private"
+        ? { ...stored, kind: "open", isPrivate: true }
+        : stored,
+  },
+);
 
 /** Encodes a queue command. */
 export function encodeQueueCommand(command: QueueCommand): Uint8Array {
@@ -181,5 +206,6 @@ export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
  * Throws `corrupt` if an `open` command is malformed.
  */
 export function findOpenedQueueLogId(bytes: Uint8Array): LogId | undefined {
-  return bytes[0] === OPEN_CODE ? decodeQueueCommand(bytes).logId : undefined;
+  const isOpen = bytes[0] === OPEN_CODE || bytes[0] === OPEN_PRIVATE_CODE;
+  return isOpen ? decodeQueueCommand(bytes).logId : undefined;
 }

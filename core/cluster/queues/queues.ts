@@ -22,6 +22,7 @@ import { TABLE_LIMIT_KIND } from "../tables.ts";
 import type { Steps } from "../../timing/steps.ts";
 import type { CursorRef } from "../cursors/cursor_commands.ts";
 import type { Cursors } from "../cursors/cursors.ts";
+import { isInternalCursor } from "./dead_letter_log.ts";
 import { OffsetRuns } from "./offset_runs.ts";
 import {
   decodeQueueCommand,
@@ -76,6 +77,11 @@ export interface DeadJob {
 export interface QueueState extends CursorRef, QueueSettings {
   /** The epoch that the cursor was given when the queue was created. */
   readonly epoch: number;
+  /**
+   * Whether only subjects that may merely read the topic have opened the queue. A private
+   * queue does not hold back retention, and a replacement needs no permission on it.
+   */
+  readonly isPrivate: boolean;
   /** The offsets that have left the main line: those of ended and of parked jobs. */
   readonly finished: OffsetRuns;
   /** The active jobs awaiting a retry, by offset. */
@@ -103,6 +109,7 @@ export interface QueuesParts extends Pick<QueuePausesParts, "listPartitions"> {
 
 /** The mutable form of `QueueState`. */
 interface Queue extends QueueState {
+  isPrivate: boolean;
   attemptsMax: number;
   retryMs: number;
   isByKey: boolean;
@@ -172,6 +179,11 @@ export class Queues implements TableSection {
     return this.#isUsed;
   }
 
+  /** Whether any queue is private. */
+  get hasPrivateQueue(): boolean {
+    return this.#queues.values().some(({ isPrivate }) => isPrivate);
+  }
+
   /** Marks the section as used, as if it had received a command. */
   markUsed(): void {
     this.#isUsed = true;
@@ -225,6 +237,7 @@ export class Queues implements TableSection {
     }
     const queue = existing ?? this.#create(command, entry);
     if ("ok" in queue) return queue;
+    queue.isPrivate &&= command.isPrivate === true;
     queue.attemptsMax = command.attemptsMax ?? queue.attemptsMax;
     queue.retryMs = command.retryMs ?? queue.retryMs;
     queue.isByKey = command.isByKey ?? queue.isByKey;
@@ -244,6 +257,7 @@ export class Queues implements TableSection {
     if (isNewCursor) this.pauses.inherit({ logId, name });
     const queue: Queue = {
       ...{ logId, name, ...QUEUE_DEFAULTS, epoch: cursor.epoch },
+      isPrivate: command.isPrivate === true,
       finished: new OffsetRuns(cursor.offset),
       failed: new Map(),
       storedReasonCount: 0,
@@ -387,11 +401,13 @@ export class Queues implements TableSection {
    *   count | count x { offset | attempts | due in ms } |            failed
    *   count | count x { letter | offset | attempts | reason } |      dead
    *   count | count x { worker | lease in ms } } |
-   * count x { deleted jobs | a reason for each failed job }           history
+   * count x { deleted jobs | a reason for each failed job } |         history
+   * count x { private u8 }
    * ```
    * Numbers are varints. The section is empty until it is first used, so that
    * 0.1.0 can read the rest of the state. The history is omitted while it is
-   * empty, so that 0.2.0 can read the section. The layout is permanent.
+   * empty, so that 0.2.0 can read the section. The last part is omitted unless a
+   * queue is private. The layout is permanent.
    */
   *write(writer: ByteWriter): Steps {
     if (!this.#isUsed) return;
@@ -402,9 +418,14 @@ export class Queues implements TableSection {
       hasHistory ||= queue.deletedCount + queue.storedReasonCount > 0;
       yield;
     }
-    if (!hasHistory) return;
+    const { hasPrivateQueue } = this;
+    if (!hasHistory && !hasPrivateQueue) return;
     for (const queue of this.#queues.values()) {
       yield* writeHistory(writer, queue);
+    }
+    if (!hasPrivateQueue) return;
+    for (const queue of this.#queues.values()) {
+      writer.u8(Number(queue.isPrivate));
     }
   }
 
@@ -422,6 +443,11 @@ export class Queues implements TableSection {
         yield* readHistory(reader, queue);
       }
     }
+    if (!reader.isAtEnd) {
+      for (const queue of this.#queues.values()) {
+        queue.isPrivate = reader.u8() === 1;
+      }
+    }
     reader.end();
   }
 
@@ -436,6 +462,11 @@ export class Queues implements TableSection {
 }
 
 const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
+
+/** Reports whether a queue holds back its topic's retention, and constrains its producers. */
+export function bindsTopic(queue: QueueState): boolean {
+  return !queue.isPrivate && !isInternalCursor(queue);
+}
 
 /** Reports whether a job can run and end: it is open, and does not wait in the store. */
 export function isJobActive(queue: QueueState, offset: number): boolean {
@@ -687,7 +718,7 @@ function* readQueue(reader: ByteReader): Steps<Queue> {
     deadOffsets,
   };
   const history = { storedReasonCount: 0, deletedCount: 0 };
-  const others = { workers, store: createStoreState() };
+  const others = { workers, store: createStoreState(), isPrivate: false };
   return { logId, name, epoch, ...settings, ...jobs, ...history, ...others };
 }
 

@@ -8,14 +8,13 @@ import type { LogId } from "../../ids.ts";
 import { isCompacted } from "../logs/compaction_settings.ts";
 import { decodeCursorCommand } from "../cursors/cursor_commands.ts";
 import type { CursorState } from "../cursors/cursors.ts";
-import { isInternalCursor } from "../queues/dead_letter_log.ts";
 import type { LogSettings } from "../logs/log_settings.ts";
 import { tryDecodeLogCommand } from "../logs/log_commands.ts";
 import type { LogState } from "../logs/logs.ts";
 import { tryDecodeTopicCommand } from "../topics/topic_commands.ts";
 import { QUEUE_EXPIRED_BYTES_MAX, QUEUE_IDLE_MAX_MS } from "../../limits.ts";
 import { findOpenedQueueLogId } from "../queues/queue_commands.ts";
-import type { QueueState } from "../queues/queues.ts";
+import { bindsTopic, type QueueState } from "../queues/queues.ts";
 import type { Command } from "../replicated_state.ts";
 import { CURSORS, QUEUES } from "../section_tags.ts";
 
@@ -103,7 +102,7 @@ export async function computeStartOffset(
 /**
  * Lowers the start offset given by the age limit to the first unfinished job of the main
  * line. A queue that is not in use retains at most `QUEUE_EXPIRED_BYTES_MAX` of expired
- * records, because any consumer can create a queue and abandon it.
+ * records, because it may be abandoned. A private queue retains none.
  */
 function retainUnfinishedJobs(
   log: LogState,
@@ -117,7 +116,7 @@ function retainUnfinishedJobs(
   const abandonedLimit = ageLimitOffset -
     Math.floor(QUEUE_EXPIRED_BYTES_MAX / averageRecordBytes(log));
   let start = ageLimitOffset;
-  for (const queue of queues.filter((queue) => !isInternalCursor(queue))) {
+  for (const queue of queues.filter(bindsTopic)) {
     const committedMs = cursors.find(({ name }) => name === queue.name)
       ?.committedMs;
     const isInUse = queue.workers.size > 0 ||

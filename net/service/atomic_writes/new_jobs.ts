@@ -1,6 +1,6 @@
 /** Validates the jobs that a transaction adds, and converts them to records. */
 import { encodeShortText } from "../../../core/bytes/bytes.ts";
-import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
+import { bindsTopic } from "../../../core/cluster/queues/queues.ts";
 import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { JOB_DELAY_MAX_MS, JOB_ID_BYTES_MAX } from "../../../core/limits.ts";
@@ -106,7 +106,7 @@ export function checkDueTimes(
     if (dueMs <= nowMs || checkedQueues.has(queue)) continue;
     checkedQueues.add(queue);
     const queues = replica.queues.listByLog(topic.logIds[0]!).filter((state) =>
-      queue === "" ? !isInternalCursor(state) : state.name === queue
+      queue === "" ? bindsTopic(state) : state.name === queue
     );
     const isIgnored = queues.length > 0 &&
       queues.every((state) => findQueueLimits(replica, state)?.ignoresDelays);

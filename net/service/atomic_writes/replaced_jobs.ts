@@ -1,13 +1,15 @@
 /** Authorizes the replacements of a transaction, and finds the jobs that it has added. */
 import { ProglogError } from "../../../core/errors.ts";
+import {
+  bindsTopic,
+  type QueueState,
+} from "../../../core/cluster/queues/queues.ts";
+import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import { describeLog } from "../../../core/cluster/logs/log_descriptions.ts";
 import type { TransactRequest } from "../../rpc/types.ts";
 import { authorizeCursor } from "../cursors/cursor_access.ts";
-import {
-  listQueues,
-  type RegisteredJob,
-} from "../queues/outcomes/job_entries.ts";
+import { type RegisteredJob } from "../queues/outcomes/job_entries.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import { findKnownJob } from "./job_selection.ts";
@@ -16,6 +18,7 @@ import { findKnownJob } from "./job_selection.ts";
  * Throws `permission_denied` unless the caller may cancel jobs in the queues of each topic
  * for which a job has `replace`, whether or not its ID is known. Throws `conflict` if a job
  * in `replaced` waits in a log without a queue, because nothing could cancel it now.
+ * Private queues follow replacements, and count for neither check.
  */
 export function authorizeReplacements(
   raftGroup: RaftGroup,
@@ -26,6 +29,8 @@ export function authorizeReplacements(
   },
 ): void {
   const { replica } = raftGroup;
+  const listBindingQueues = (logId: LogId): QueueState[] =>
+    replica.queues.listByLog(logId).filter(bindsTopic);
   const logIds = new Set(replaced.map(({ logId }) => logId));
   for (const { topic, newJobs = [] } of request.appends) {
     if (!newJobs.some(({ replace }) => replace)) continue;
@@ -33,12 +38,12 @@ export function authorizeReplacements(
     if (logId !== undefined) logIds.add(logId);
   }
   for (const logId of logIds) {
-    for (const cursor of listQueues(replica, logId)) {
+    for (const cursor of listBindingQueues(logId)) {
       authorizeCursor(raftGroup, peer, { cursor, access: "manage" });
     }
   }
   for (const job of replaced) {
-    const hasQueue = listQueues(replica, job.logId).length > 0;
+    const hasQueue = listBindingQueues(job.logId).length > 0;
     const isDeleted =
       job.offset < (replica.logs.startOffset(job.logId) ?? Infinity);
     if (hasQueue || isDeleted) continue;

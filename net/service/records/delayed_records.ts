@@ -2,7 +2,7 @@
  * The rules for the due times of appended records. They apply to the native protocols
  * only. For a Kafka producer, a header has no meaning unless a queue gives it one.
  */
-import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
+import { bindsTopic } from "../../../core/cluster/queues/queues.ts";
 import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -48,7 +48,7 @@ export function checkDelayedRecords(
   if (topic === undefined) return undefined;
   const queues = [logId, topic.logIds[0]!]
     .flatMap((id) => replica.queues.listByLog(id))
-    .filter((queue) => !isInternalCursor(queue));
+    .filter(bindsTopic);
   const isIgnored = queues.length > 0 &&
     queues.every((queue) => findQueueLimits(replica, queue)?.ignoresDelays);
   if (!isIgnored) return undefined;

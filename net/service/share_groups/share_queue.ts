@@ -37,6 +37,11 @@ import {
   changedSettings,
   checkCursorNotLeased,
 } from "../queues/setup/open_queue.ts";
+import {
+  isPrivateAfterOpen,
+  needsPrivateQueues,
+  tryEnablePrivateQueues,
+} from "../queues/setup/private_queues.ts";
 import { releaseDelayedJobs } from "../queues/store/delay_release.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findByRecordTime } from "../records/record_time_search.ts";
@@ -76,16 +81,21 @@ export async function openShareQueue(
   const { replica, consumers } = raftGroup;
   const ref = { logId, name: toCursorName(groupId) };
   if (replica.queues.get(ref) === undefined) {
+    if (needsPrivateQueues(raftGroup, call.peer, ref)) {
+      await tryEnablePrivateQueues(raftGroup);
+    }
     const offset = startOffset ??
       await findStart(raftGroup, call, groupId, ref);
     const { owner } = identifyGroup(raftGroup, call.peer, groupId);
     const settings = readGroupSettings(replica, groupId);
+    const isPrivate = isPrivateAfterOpen(raftGroup, call.peer, ref);
     await createQueue(
       raftGroup,
-      { ...ref, offset, createdBy: owner },
+      { ...ref, offset, createdBy: owner, isPrivate },
       settings,
     );
   }
+  await bindIfPermitted(raftGroup, call, ref);
   if (replica.queues.get(ref) !== undefined && !isShareQueue(replica, ref)) {
     const logIds = replica.topics.findByLog(logId)?.topic.logIds ?? [logId];
     await writeOnce(raftGroup, "adoption", toLimitsRow(replica, ref), () => {
@@ -100,6 +110,20 @@ export async function openShareQueue(
     capitalize(describeLogQueue(replica, ref))
   } was reset during the request`;
   throw new ProglogError("unavailable", message);
+}
+
+/** Makes a private queue bind its topic, if the caller may do more than read that. */
+async function bindIfPermitted(
+  raftGroup: RaftGroup,
+  { peer }: Call,
+  ref: CursorRef,
+): Promise<void> {
+  const { replica } = raftGroup;
+  const cursor = replica.cursors.get(ref);
+  if (!cursor || !replica.queues.get(ref)?.isPrivate) return;
+  if (isPrivateAfterOpen(raftGroup, peer, ref)) return;
+  const bytes = encodeQueueCommand({ kind: "open", ...cursor });
+  await executeCommand(replica, { section: QUEUES, bytes });
 }
 
 /** Returns the offset at which a new queue starts. */
@@ -127,7 +151,11 @@ async function findStart(
 /** Creates a queue, unless a concurrent request has created it. */
 async function createQueue(
   raftGroup: RaftGroup,
-  queue: CursorRef & { readonly offset: number; readonly createdBy: string },
+  queue: CursorRef & {
+    readonly offset: number;
+    readonly createdBy: string;
+    readonly isPrivate: boolean;
+  },
   group: GroupSettings,
 ): Promise<void> {
   const { replica } = raftGroup;
@@ -236,7 +264,10 @@ async function copySettings(
     const changes = changedSettings(queue, options);
     const cursor = replica.cursors.get(queue);
     if (cursor === undefined || changes.length === 0) return;
-    const bytes = encodeQueueCommand({ kind: "open", ...cursor, ...options });
+    const bytes = encodeQueueCommand({
+      ...{ kind: "open", ...cursor, ...options },
+      isPrivate: queue.isPrivate,
+    });
     await executeCommand(replica, { section: QUEUES, bytes });
     if (changes.includes("isByKey")) consumers.queues.restart(queue);
   }));

@@ -74,7 +74,7 @@ async function extendQueue(
   model: QueueState,
   logIds: readonly LogId[],
 ): Promise<ProglogError | undefined> {
-  const { name, attemptsMax, retryMs, isByKey } = model;
+  const { name, attemptsMax, retryMs, isByKey, isPrivate } = model;
   const { createdBy } = replica.cursors.get(model)!;
   try {
     replica.tables.check([{
@@ -89,7 +89,7 @@ async function extendQueue(
     await Promise.all(logIds.map((logId) => {
       const bytes = encodeQueueCommand({
         ...{ kind: "open", logId, name, offset: 0, createdBy },
-        ...{ attemptsMax, retryMs, isByKey },
+        ...{ attemptsMax, retryMs, isByKey, isPrivate },
       });
       return executeCommand(replica, { section: QUEUES, bytes });
     }));

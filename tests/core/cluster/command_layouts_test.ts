@@ -171,6 +171,13 @@ testLayout(encodeQueueCommand, decodeQueueCommand, [
     retryMs: 0,
     isByKey: true,
   }],
+  ["07ac020163090401020162", {
+    ...opening,
+    attemptsMax: 3,
+    retryMs: 0,
+    isByKey: true,
+    isPrivate: true,
+  }],
   ["01ac020163090005010162", {
     ...opening,
     attemptsMax: undefined,
@@ -354,7 +361,7 @@ Deno.test("the decoders reject a malformed command with the reason and the posit
       "02010000",
       "unexpected end of input reading 1 bytes at byte 4",
     ],
-    [decodeQueueCommand, "07", "its kind is unknown at byte 1"],
+    [decodeQueueCommand, "08", "its kind is unknown at byte 1"],
     [
       decodeQueueCommand,
       "0201000007",

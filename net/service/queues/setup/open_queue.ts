@@ -37,6 +37,11 @@ import { beginQueue } from "../../revived_letters.ts";
 import { finishReplacements } from "../outcomes/replacements.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
 import { EarlierReplacements } from "./earlier_replacements.ts";
+import {
+  isPrivateAfterOpen,
+  needsPrivateQueues,
+  tryEnablePrivateQueues,
+} from "./private_queues.ts";
 import { executeChange } from "../../requests/level_raise.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 import {
@@ -113,6 +118,11 @@ export async function openQueue(
     ? searchPosition(raftGroup, call, { ...options, log: openedLog.name })
     : undefined;
   const position = search === undefined ? options : await search;
+  if (needsPrivateQueues(raftGroup, call.peer, ref)) {
+    // A request that is denied must not raise the feature level.
+    authorizeNewQueue(raftGroup, call.peer, ref);
+    await tryEnablePrivateQueues(raftGroup);
+  }
   await finishReplacements(raftGroup, ref.logId);
   const replacements = replica.queues.get(ref) === undefined
     ? await scanReplacements(raftGroup, { openedLog, ref, position, call })
@@ -125,6 +135,7 @@ export async function openQueue(
     return queue;
   };
   const existing = replica.queues.get(ref);
+  const isPrivate = isPrivateAfterOpen(raftGroup, call.peer, ref);
   const settings = parseSettings(options);
   const changes = existing === undefined
     ? []
@@ -138,7 +149,9 @@ export async function openQueue(
       `${SETTING_NAMES[name]} is ${existing[name]}, not ${settings[name]}`
     );
     authorizeOpening(raftGroup, call, { cursor: ref, purpose, differences });
-    if (changes.length === 0) return await activate(existing);
+    if (changes.length === 0 && isPrivate === existing.isPrivate) {
+      return await activate(existing);
+    }
   }
   const offset = existing === undefined
     ? resolvePosition(openedLog, position)
@@ -148,7 +161,7 @@ export async function openQueue(
     executeChange({ replica, call }, {
       section: QUEUES,
       bytes: encodeQueueCommand({
-        ...{ kind: "open", ...ref, ...settings },
+        ...{ kind: "open", ...ref, ...settings, isPrivate },
         offset,
         createdBy: findTopicQueueOwner(raftGroup, ref) ?? call.peer.subject ??
           "",

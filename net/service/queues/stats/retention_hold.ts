@@ -21,7 +21,7 @@ export function retentionHeldMs(
   const ageMaxMs = logState
     ? effectiveLimits(logState, retention).ageMaxMs
     : Infinity;
-  if (ageMaxMs === Infinity) return 0;
+  if (ageMaxMs === Infinity || state.isPrivate) return 0;
   const time = findAppendTime(
     log,
     state.finished.nextOpenOffset(log.lowestOffset),

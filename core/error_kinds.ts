@@ -95,6 +95,7 @@ export type ErrorKind =
   | "listen_name"
   | "log_files"
   | "long_line"
+  | "lossy_json"
   | "lost_commit"
   | "lost_denial"
   | "majority"

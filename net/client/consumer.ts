@@ -11,6 +11,7 @@ import {
   callback,
   type Checks,
   flag,
+  invalidArgumentError,
   limit,
   oneOf,
   optional,
@@ -117,11 +118,25 @@ export interface ConsumeRange extends LogSelector {
   readonly signal?: AbortSignal;
 }
 
+/** Checks the argument of `start`, which two of its values would ignore. */
+function checkStartOffset(
+  value: unknown,
+  name: string,
+  { start }: Readonly<Record<string, unknown>> = {},
+): number | undefined {
+  const offset = optional(wholeNumber)(value, name);
+  if (!offset || (start !== "earliest" && start !== "latest")) return offset;
+  throw invalidArgumentError(name, {
+    actual: `${offset}; omit start to begin at that offset`,
+    expected: `no offset with start: "${start}"`,
+  });
+}
+
 /** Validators for the fields of {@link ConsumeRange}. */
 export const RANGE_CHECKS = {
   ...SELECTOR_CHECKS,
   start: optional(oneOf(STARTS)),
-  offset: optional(wholeNumber),
+  offset: checkStartOffset,
   allowMissedDeletions: optional(flag),
   cleanOffset: optional(wholeNumber),
   follow: optional(flag),

@@ -289,6 +289,8 @@ export class JobQueue<Data = unknown, Result = unknown> {
         // The time of a result outlives the result, for as long as the ID is known.
         const isExpired = info.finishedMs !== undefined && !info.result;
         if (isExpired) throw expiredResultError(checked);
+        const reason = findUnstoredReason(info.result);
+        if (reason !== undefined) throw unstoredResultError(checked, reason);
         return job.result as Result;
       }
       if (job.state !== "dead" && job.state !== "canceled") continue;
@@ -351,7 +353,8 @@ export class JobQueue<Data = unknown, Result = unknown> {
   /**
    * Starts a worker on all partitions. The return value of `handler` is the job's result,
    * of up to 256 KiB of JSON. If it throws, the job is retried. A job is dead at once if
-   * its data is not JSON, or if its result cannot be stored.
+   * its data is not JSON, or if its result has a cycle or is too large. If the result has
+   * a value that JSON cannot represent, such as a Response, the job is done without it.
    */
   work(
     handler: (
@@ -595,6 +598,14 @@ function expiredResultError(id: string): ProglogError {
   );
 }
 
+function unstoredResultError(id: string, reason: string): ProglogError {
+  return new ProglogError(
+    "not_found",
+    `Job ${quoteName(id)} is done, but its result was not stored: ${reason}`,
+    { details: { kind: "lossy_json", state: "done" } },
+  );
+}
+
 function isUnknownJob(error: unknown): boolean {
   return isProglogError(error) && error.details["kind"] === "unknown_job";
 }
@@ -615,15 +626,37 @@ function tryDecode(value: Uint8Array | undefined): unknown {
 
 /** Parses a result. One that is not JSON, such as the output of a command, is returned as text. */
 function decodeResult(bytes: Uint8Array | undefined): unknown {
+  if (findUnstoredReason(bytes) !== undefined) return undefined;
   const result = tryDecode(bytes);
   return result === undefined && bytes?.length
     ? new TextDecoder().decode(bytes)
     : result;
 }
 
+/** The start of the text that replaces a result which JSON cannot represent. It is permanent. */
+const UNSTORED_PREFIX = "proglog: result not stored: ";
+
+/** Returns why a worker has not stored its result, if `bytes` says so. */
+function findUnstoredReason(bytes: Uint8Array | undefined): string | undefined {
+  if (bytes?.[0] !== UNSTORED_PREFIX.charCodeAt(0)) return undefined;
+  const text = new TextDecoder().decode(bytes);
+  return text.startsWith(UNSTORED_PREFIX)
+    ? text.slice(UNSTORED_PREFIX.length)
+    : undefined;
+}
+
 /** Encodes the return value of a handler. Throws `invalid_argument` or `too_large`. */
 function encodeResult(value: unknown): Uint8Array {
-  const result = encodeJson(value, "result");
+  let result: Uint8Array;
+  try {
+    result = encodeJson(value, "result");
+  } catch (error) {
+    const isLossy = isProglogError(error) &&
+      error.details["kind"] === "lossy_json";
+    if (!isLossy) throw error;
+    // The work is done, as by `job => fetch(url)`. A failure would invite a second run.
+    result = new TextEncoder().encode(UNSTORED_PREFIX + error.message);
+  }
   if (result.length <= JOB_RESULT_BYTES_MAX) return result;
   throw new ProglogError(
     "too_large",

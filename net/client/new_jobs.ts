@@ -7,8 +7,8 @@ import {
   type HeaderFields,
   type HeaderMap,
   toHeaders,
-  toJson,
 } from "../../core/log/record/record_input.ts";
+import { toJson } from "../../core/text/exact_json.ts";
 import {
   type Bytes,
   bytes,
@@ -146,13 +146,7 @@ export function readJobId(
 /** Encodes the argument `name` as JSON, or undefined as no bytes. */
 export function encodeJson(value: unknown, name: string): Uint8Array {
   if (value === undefined) return EMPTY_BYTES;
-  if (!(value instanceof Promise)) {
-    return utf8Encoder.encode(toJson(value, name));
-  }
-  throw invalidArgumentError(name, {
-    actual: "a Promise",
-    expected: "its value",
-  });
+  return utf8Encoder.encode(toJson(value, name));
 }
 
 /** Converts checked content to a record. Throws `invalid_argument`. */

@@ -110,7 +110,10 @@ export function throttleWarnings(
 ): WarningListener {
   const mutedUntilMs = new Map<string, number>();
   return (warning) => {
-    const key = `${warning.details["kind"]} ${warning.code}`;
+    const { kind } = warning.details;
+    // Each loss is an event of its own.
+    if (kind === "deleted_records") return listener?.(warning);
+    const key = `${kind} ${warning.code}`;
     const nowMs = clock.monotonicMs();
     if (nowMs < (mutedUntilMs.get(key) ?? -Infinity)) return;
     mutedUntilMs.set(key, nowMs + WARNING_INTERVAL_MS);

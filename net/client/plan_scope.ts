@@ -66,7 +66,9 @@ export function checkChangeMode(
     return { scope: checkScope(scope, `${name}.scope`) };
   }
   throw invalidArgumentError(name, {
-    actual: describeType(value),
+    actual: "mode" in Object(value)
+      ? "{ mode }; the mode is the argument itself"
+      : describeType(value),
     expected:
       '"do", "dry_run", or the result of a dry run, which has a `scope`',
   });

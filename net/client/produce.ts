@@ -2,6 +2,7 @@
  * Implements `ProglogClient.produce`, and defines the options with which a client
  * appends. An append with an idempotency key is a transaction, for logs and topics.
  */
+import { DEFAULT_LOG } from "../../core/names.ts";
 import type { Accepted } from "../../core/cluster/proposal.ts";
 import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
@@ -200,7 +201,7 @@ export async function produce(
   if (idempotencyKey !== undefined) {
     if (offsetDeltas !== undefined) throw keyConflictError("offsetDeltas");
     const append = {
-      ...(log !== "" && { log }),
+      log: log || DEFAULT_LOG,
       ...(expectNextOffset !== undefined && { expectNextOffset }),
       records: encoded,
     };

@@ -218,7 +218,9 @@ export class Producer {
   }
 
   #send(records: Uint8Array): Promise<Appended> {
-    if (this.#fatalError !== undefined) return Promise.reject(this.#fatalError);
+    if (this.#fatalError !== undefined) {
+      return Promise.reject(producerEndedError(this.#fatalError));
+    }
     if (this.#unacknowledged.length >= PRODUCER_RECENT_REQUESTS_MAX) {
       return Promise.reject(
         new ProglogError(
@@ -569,6 +571,19 @@ export class Producer {
     this.#unacknowledged = [];
     this.#wakeSender?.();
   }
+}
+
+/**
+ * Returns the error for a batch that a producer refuses after it has failed with `cause`.
+ * @internal
+ */
+export function producerEndedError(cause: ProglogError): ProglogError {
+  const { code, message, details } = withOutcome(cause, "not_done");
+  return new ProglogError(
+    code,
+    `Cannot send: the producer has ended, so create a new one. An earlier batch failed: ${message}`,
+    { details, outcome: "not_done", cause },
+  );
 }
 
 /**

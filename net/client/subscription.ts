@@ -23,6 +23,7 @@ import {
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { DEFAULT_LOG } from "../../core/names.ts";
 import { isOutage } from "../../core/outcomes.ts";
 import { deferred } from "../../core/timing/deferred.ts";
 import { sleep } from "../../core/timing/time.ts";
@@ -52,7 +53,8 @@ import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { CURSOR_RESULTS } from "./cursors.ts";
 import { flattenBatches, type LogRecord, sliceBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
-import { explainDeletedRecords } from "./consumer.ts";
+import { emitWarning } from "../os/options.ts";
+import { explainDeletedRecords, RANGE_CHECKS } from "./consumer.ts";
 import { OutagePolicy } from "./outages.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
 import type { RunningReaders } from "./running_readers.ts";
@@ -117,7 +119,8 @@ export interface SubscribeOptions extends LogSelector {
   ) => void;
   /**
    * Called with the cause of an outage that has lasted for three seconds, and then
-   * once a minute.
+   * once a minute. It is also called if unread records were deleted, with the code
+   * `offset_out_of_range`; by default that is emitted as a process warning.
    */
   readonly onWarning?: (warning: ProglogError) => void;
   /**
@@ -139,7 +142,7 @@ export const SUBSCRIBE_CHECKS = {
   leaseMs: optional(wholeNumber),
   reconnectTimeoutMs: optional(limit),
   start: optional(oneOf(STARTS)),
-  offset: optional(wholeNumber),
+  offset: RANGE_CHECKS.offset,
   appendTimes: optional(oneOf(APPEND_TIMES)),
   onWaiting: optional(callback<(holder: string) => void>()),
   onLease: optional(callback<NonNullable<SubscribeOptions["onLease"]>>()),
@@ -665,7 +668,20 @@ export class Subscription
     const position = { epoch: this.#epoch, from: nextOffset };
     this.#deps.onCursorLease?.({ partition: 0, log, cursor, ...position });
     this.#deps.options.onLease?.({ nextOffset, lostRecords });
+    if (lostRecords > 0) this.#warnOfLoss(lostRecords, nextOffset);
     if (this.#acknowledgedOffset > nextOffset) this.#sendAck();
+  }
+
+  #warnOfLoss(count: number, offset: number): void {
+    const { log = DEFAULT_LOG, cursor, onWarning } = this.#deps.options;
+    const message = `Cursor "${cursor}" of log "${log}" skips ${count} unread ${
+      count === 1 ? "record" : "records"
+    } that a trim or retention has deleted`;
+    if (onWarning === undefined) {
+      return emitWarning(message, "PROGLOG_LOST_RECORDS");
+    }
+    const details = { kind: "deleted_records", log, offset, count } as const;
+    onWarning(new ProglogError("offset_out_of_range", message, { details }));
   }
 
   #openCall(client: GrpcClient): BidiCall["responses"] {

@@ -11,6 +11,7 @@ import {
 import { isInvalidRequest } from "../../core/outcomes.ts";
 import { deferred } from "../../core/timing/deferred.ts";
 import { joinRecords } from "../rpc/log_messages.ts";
+import { producerEndedError } from "./producer.ts";
 import { readSendOptions, type RecordOptions } from "./record_options.ts";
 import {
   type BatchInput,
@@ -97,7 +98,7 @@ export class TopicProducer {
   ): Promise<TopicAccepted> {
     const transform = readSendOptions(arguments, this.#options.clock);
     const encoded = encodeBatchToKeep(batch, transform);
-    if (this.#failure !== undefined) throw asNotDone(this.#failure.error);
+    this.#throwIfEnded();
     if (this.#pending.length >= PENDING_BATCHES_MAX) {
       throw new ProglogError(
         "overloaded",
@@ -124,11 +125,19 @@ export class TopicProducer {
    */
   async waitForCapacity(): Promise<void> {
     checkArgumentCount("producer.waitForCapacity()", arguments, []);
+    this.#throwIfEnded();
     while (
       this.#pendingBytes > this.#options.inFlightBytesMax ||
       this.#pending.length >= PENDING_BATCHES_MAX
     ) await this.#inFlight;
+    // A caller that was waiting learns the outcome of the failed request.
     if (this.#failure !== undefined) throw this.#failure.error;
+  }
+
+  #throwIfEnded(): void {
+    if (this.#failure === undefined) return;
+    const { error } = this.#failure;
+    throw isProglogError(error) ? producerEndedError(error) : error;
   }
 
   /**

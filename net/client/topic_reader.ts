@@ -63,7 +63,8 @@ export interface TopicRange extends
   /**
    * The argument of `start`: an offset in every partition for "offset", a number of
    * records of all partitions together for "tail", or milliseconds since the Unix
-   * epoch for "time". Defaults to 0.
+   * epoch for "time". Defaults to 0. A single partition must have the offset; each of
+   * several starts at its nearest end otherwise.
    */
   readonly offset?: WholeNumber;
   /** The exact offsets at which some partitions start. `start` applies to the others. */
@@ -175,6 +176,8 @@ export async function* readTopic(
   deps: ReaderDependencies,
   range: ReadRange,
 ): AsyncGenerator<TopicBatch[], void, undefined> {
+  // The agents would move the offset to the nearest end.
+  if (isAtOffset(range)) await findStartOffsets(deps, range);
   const fetcher = new Fetcher(deps, range);
   let page = await fetcher.fetch({});
   if (page !== undefined) range.onStart?.();
@@ -196,13 +199,33 @@ export async function* readTopic(
   }
 }
 
-/** Returns the offset at which a reader would start in each partition. */
+/**
+ * Returns the offset at which a reader would start in each partition. Throws
+ * `offset_out_of_range` if it reads one partition, which lacks the requested offset.
+ */
 export async function findStartOffsets(
   deps: ReaderDependencies,
   range: ReadRange,
 ): Promise<readonly PartitionOffset[]> {
   const page = await new Fetcher(deps, range).fetch({ isOffsetsOnly: true });
-  return page?.offsets ?? [];
+  const offsets = page?.offsets ?? [];
+  const nearest = offsets[0]?.offset;
+  if (offsets.length !== 1 || !isAtOffset(range) || nearest === range.offset) {
+    return offsets;
+  }
+  const bound = nearest! > range.offset! ? "starts" : "ends";
+  throw new ProglogError(
+    "offset_out_of_range",
+    `Cannot read topic "${deps.topic}" from offset ${range.offset}: it ${bound} at ${nearest}; use start: "earliest" or "latest" for one of its ends`,
+    { details: { topic: deps.topic, offset: range.offset! } },
+  );
+}
+
+/** Reports whether `offset` names the first record to read. 0 stands for the oldest one. */
+function isAtOffset(
+  { start = "offset", offset = 0, offsets = [] }: ReadRange,
+): boolean {
+  return start === "offset" && offset > 0 && offsets.length === 0;
 }
 
 /** Decodes the records of a batch. */

@@ -22,7 +22,7 @@ import {
   SETTING_CHECKS,
 } from "./logs.ts";
 
-/** The retention, the compaction and the other configuration of a topic. */
+/** The retention, the compaction and the other configuration of a topic. A limit must not be 0. */
 export interface TopicSettings extends LogRetention, LogCompaction {
   /**
    * Any settings by Kafka's keys, such as `{ "max.message.bytes": "65536" }`. A setting
@@ -37,8 +37,23 @@ export interface TopicSettings extends LogRetention, LogCompaction {
  */
 export const TOPIC_SETTING_CHECKS = {
   ...SETTING_CHECKS,
+  retentionMs: checkLimit,
+  retentionBytes: checkLimit,
   configs: optional(mapOf(text)),
 } satisfies Checks<TopicSettings>;
+
+/** Checks a retention limit. It refuses 0, which could mean to keep everything or nothing. */
+function checkLimit(
+  value: unknown,
+  name: string,
+): number | "default" | undefined {
+  const limit = SETTING_CHECKS.retentionMs(value, name);
+  if (limit !== 0) return limit;
+  throw invalidArgumentError(name, {
+    actual: "0",
+    expected: "a positive number, or Infinity to keep all records",
+  });
+}
 
 type Configs = Readonly<Record<string, string>>;
 type CheckedSettings = CheckedOptions<typeof TOPIC_SETTING_CHECKS> & {
@@ -119,8 +134,7 @@ export function toConfigChanges(
 /** Returns the value of a limit's key, or undefined for its default. */
 function formatLimit(limit: number | "default"): string | undefined {
   if (limit === "default") return undefined;
-  // To Kafka, 0 means that nothing is retained.
-  const isUnlimited = limit === 0 || limit > Number.MAX_SAFE_INTEGER;
+  const isUnlimited = limit > Number.MAX_SAFE_INTEGER;
   return isUnlimited ? NO_LIMIT : `${Math.ceil(limit)}`;
 }
 

@@ -435,7 +435,7 @@ export class TopicSubscription
         topic: undefined,
         appendTimes: undefined,
         signal: undefined,
-        onWarning: this.#warn,
+        onWarning: this.#options.onWarning && this.#warn,
         onWaiting: (holder) => {
           onResponse();
           if (partition === 0) this.#releaseRemainingLeases();

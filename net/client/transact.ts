@@ -96,7 +96,7 @@ export interface KeyCondition {
 
 /** Records for one log or topic, conditions on it, or both. */
 export interface TransactionAppend extends RecordOptions {
-  /** The name of the log. Defaults to "default". */
+  /** The name of the log. An append needs `log` or `topic`. */
   readonly log?: string;
   /**
    * The name of a topic, instead of `log`. Each record goes to the partition of its
@@ -260,7 +260,7 @@ export const CONDITIONS = Object.keys(APPEND_CHECKS).filter((name) =>
 const checkTransaction = objectOf({
   appends: omittable(listOf(checkAppend)),
   commits: omittable(listOf(objectOf(COMMIT_CHECKS))),
-  jobs: omittable(listOf(objectOf(JOB_CHECKS))),
+  jobs: omittable(listOf(checkJob)),
   idempotencyKey: omittable(text),
   idempotencyTtlMs: omittable(wholeNumber),
 });
@@ -425,8 +425,22 @@ function objectOf<C extends OptionChecks>(checks: C): Check<CheckedOptions<C>> {
     });
 }
 
+/** Checks a job to complete, which is easily confused with a job to add. */
+function checkJob(
+  value: unknown,
+  name: string,
+): CheckedOptions<typeof JOB_CHECKS> {
+  if (Object.keys(NEW_JOB_CHECKS).some((field) => field in Object(value))) {
+    throw invalidArgumentError(name, {
+      actual: "a new job; add it with appends: [{ topic, newJobs }]",
+      expected: "a running job to complete",
+    });
+  }
+  return objectOf(JOB_CHECKS)(value, name);
+}
+
 /**
- * Checks an append. Throws `invalid_argument` for one that has lost its records.
+ * Checks an append. Throws `invalid_argument` for one that has lost its target or records.
  * @internal
  */
 export function checkAppend(
@@ -434,6 +448,12 @@ export function checkAppend(
   name: string,
 ): CheckedOptions<typeof APPEND_CHECKS> {
   const append = objectOf(APPEND_CHECKS)(value, name);
+  if ((append.log ?? append.topic) === undefined) {
+    throw invalidArgumentError(name, {
+      actual: "neither",
+      expected: 'an append with "topic" or "log"',
+    });
+  }
   if (append.newJobs !== undefined) {
     const option = Object.keys(RECORD_OPTION_CHECKS).find((option) =>
       Object(append)[option] !== undefined

@@ -11,7 +11,6 @@ import {
   ATOMIC_WRITE_BYTES_MAX,
   ATOMIC_WRITE_PARTS_MAX,
 } from "../../core/limits.ts";
-import { DEFAULT_LOG } from "../../core/names.ts";
 import {
   callback,
   invalidArgumentError,
@@ -66,8 +65,9 @@ export interface TransformOptions extends SubscribeOptions {
   /** Called with the number of input records when the commit of a batch is confirmed. */
   readonly onCommit?: (recordCount: number) => void;
   /**
-   * Called on an outage, and when a batch must be processed again, at most once a
-   * minute for each cause. By default these are emitted as process warnings.
+   * Called on an outage, for deleted unread records, and when a batch must be
+   * processed again, at most once a minute for each cause. By default these are emitted
+   * as process warnings.
    */
   readonly onWarning?: (warning: ProglogError) => void;
 }
@@ -79,8 +79,9 @@ export interface TopicTransformOptions extends TopicSubscribeOptions {
   /** Called with the number of input records when the commit of a batch is confirmed. */
   readonly onCommit?: (recordCount: number) => void;
   /**
-   * Called on an outage, and when a batch must be processed again, at most once a
-   * minute for each cause. By default these are emitted as process warnings.
+   * Called on an outage, for deleted unread records, and when a batch must be
+   * processed again, at most once a minute for each cause. By default these are emitted
+   * as process warnings.
    */
   readonly onWarning?: (warning: ProglogError) => void;
 }
@@ -508,10 +509,7 @@ function mergeAppends(
     const batch = encodeAppend(checked, clock);
     sizeBytes += batch.records.length;
     if (sizeBytes > ATOMIC_WRITE_BYTES_MAX) throw outputTooLargeError();
-    const target = JSON.stringify([
-      checked.log || DEFAULT_LOG,
-      checked.topic || "",
-    ]);
+    const target = JSON.stringify([checked.log, checked.topic]);
     const fields = selectFields(Object(append));
     const { newJobs = [] }: TransactionAppend = Object(append);
     const earlier = groupsByTarget.get(target);

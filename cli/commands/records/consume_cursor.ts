@@ -164,7 +164,10 @@ async function runTask(
   const source = topic === undefined ? client : client.topic(topic);
   const options = {
     ...subscribeOptions,
-    onWarning: onWait,
+    onWarning: (warning: ProglogError) => {
+      // `reportLostRecords` has reported a loss.
+      if (warning.details["kind"] !== "deleted_records") onWait(warning);
+    },
     ...(topic === undefined && { log, appendTimes }),
   };
   if (to === undefined || execution === undefined) {

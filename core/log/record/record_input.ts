@@ -13,6 +13,8 @@ import {
   type WholeNumber,
   wholeNumber,
 } from "../../text/arguments.ts";
+import { toJson } from "../../text/exact_json.ts";
+import { ProglogError } from "../../errors.ts";
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import {
   type NewRecord,
@@ -97,7 +99,7 @@ export interface TombstoneRecord
 
 /** A record whose value is the JSON text of `json`. */
 export interface JsonRecord extends Omit<RecordFields, "value" | "headers"> {
-  /** Any value that `JSON.stringify` accepts. */
+  /** Any value that JSON can represent. A Promise, a Map or NaN in it is an error. */
   readonly json: unknown;
   /** The headers, as a list or as an object. */
   readonly headers?: readonly HeaderFields[] | HeaderMap;
@@ -135,7 +137,7 @@ export function toNewRecord(
   const timestampMs = fields.timestampMs ?? undefined;
   const type = fields.type ?? undefined;
   return {
-    value: fieldToBytes(value, prefix, "value"),
+    value: tryToBytes(value) ?? refuseValue(value, prefix),
     ...(key === undefined ? {} : { key: fieldToBytes(key, prefix, "key") }),
     ...(headers === undefined
       ? {}
@@ -146,6 +148,15 @@ export function toNewRecord(
     ...(type === undefined ? {} : { type: wholeNumber(type, `${prefix}type`) }),
     ...(flags === 0 ? {} : { flags }),
   };
+}
+
+/** Throws the error for a field "value" that is neither a string nor bytes. */
+function refuseValue(value: unknown, prefix: string): never {
+  const error = invalidBytesError(value, `${prefix}value`);
+  if (!Array.isArray(value) && describeType(value) !== "an object") throw error;
+  const { code, message, details } = error;
+  const remedy = 'to store it as JSON, use "json" instead of "value"';
+  throw new ProglogError(code, `${message}; ${remedy}`, { details });
 }
 
 type UncheckedFields = Partial<
@@ -176,25 +187,6 @@ function toFlags({ flags, tombstone }: UncheckedFields): number {
   const bits = isBitSet(flags) ? flags : 0;
   if (typeof tombstone !== "boolean") return bits;
   return (tombstone ? bits | TOMBSTONE_FLAG : bits & ~TOMBSTONE_FLAG) >>> 0;
-}
-
-/** Serializes the argument `name` as JSON. Throws `invalid_argument`. */
-export function toJson(value: unknown, name: string): string {
-  let actual = describeType(value);
-  try {
-    const json: string | undefined = JSON.stringify(value);
-    if (json !== undefined) return json;
-  } catch (error) {
-    // A cycle is a `TypeError`, and nesting that exceeds the stack a `RangeError`.
-    if (!(error instanceof TypeError || error instanceof RangeError)) {
-      throw error;
-    }
-    actual += ` (${error.message.split("\n")[0]})`;
-  }
-  throw invalidArgumentError(name, {
-    actual,
-    expected: "serializable as JSON",
-  });
 }
 
 /**

@@ -18,7 +18,7 @@ function toEffect(log: LogInfo): object {
 /** Each row has the initial settings, and the changes that follow. */
 const HISTORIES: TopicSettings[][] = [
   [{ retentionMs: 9e6 }, { retentionBytes: 9e9 }, { retentionMs: "default" }],
-  [{ retentionMs: 0, retentionBytes: Infinity }],
+  [{ retentionMs: Infinity, retentionBytes: Infinity }],
   [{ retentionMs: 9e6, compact: true }, { retentionMs: Infinity }],
   [{ retentionMs: 9e6 }, { compact: true }],
   [{ compact: true, tombstoneAgeMs: 9e8 }, { retentionBytes: 9e9 }, {

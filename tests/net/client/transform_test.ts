@@ -71,7 +71,7 @@ Deno.test("transform() leaves the cursor in place if the handler or an append fa
       const [handler, error] of [
         [() => Promise.reject(new Error("broken")), /broken/],
         [() => undefined, /result of the handler/],
-        [() => [{ expectNextOffset: 5 }], { code: "conflict" }],
+        [() => [{ log: "default", expectNextOffset: 5 }], { code: "conflict" }],
       ]
     ) await assert.rejects(client.transform(CURSOR, handler), error);
     assert.equal((await client.cursors.get(CURSOR)).nextOffset, 0);
@@ -151,9 +151,12 @@ Deno.test("Job.done() appends only for the holder of an open job", () =>
       const complete = (worker: string) =>
         client.transact({ appends, jobs: [{ ...queue, worker, offset: 0 }] });
       await assert.rejects(complete("other"), { code: "fenced" });
-      await assert.rejects(job.done({ appends: [{ expectNextOffset: 1 }] }), {
-        code: "conflict",
-      });
+      await assert.rejects(
+        job.done({ appends: [{ log: "default", expectNextOffset: 1 }] }),
+        {
+          code: "conflict",
+        },
+      );
       const [first, second] = await Promise.allSettled([
         job.done({ appends }),
         complete("holder"),

@@ -59,7 +59,10 @@ Deno.test("proglog transact applies all parts or none", async () => {
 
 Deno.test("proglog transact warns of base64 values and of a topic that is named as a log", async () => {
   await using cluster = await TestCluster.start();
-  const input = toInput({ records: [{ value: btoa("hello") }] });
+  const input = toInput({
+    topic: "default",
+    records: [{ value: btoa("hello") }],
+  });
   assert.match((await transact(cluster, input)).err, /--json-base64/);
   assert.deepEqual(await transact(cluster, input, "--json-base64", "--json"), {
     code: 0,
@@ -118,7 +121,7 @@ const INVALID_INPUTS: Record<
     /expectNextOffset: expected a whole number/,
   ],
   "null records": [
-    toInput({ records: null }),
+    toInput({ topic: "default", records: null }),
     /appends\[0\]\.records: .* got null/,
   ],
   "a JSON value as a record": [

@@ -9,7 +9,11 @@ const DUPLICATE = { offsets: [0], partitions: [0], duplicate: true };
 function enqueue(client, append, fields = {}) {
   return client.transact({
     idempotencyKey: "job-1",
-    appends: [{ records: "a", ...append }],
+    appends: [{
+      ...!append.topic && { log: "default" },
+      records: "a",
+      ...append,
+    }],
     ...fields,
   });
 }
@@ -134,12 +138,12 @@ Deno.test("idempotencyKey is validated, and raises the feature level only when i
         [{ idempotencyTtlMs: 0 }, /from 1 ms to 30 days/],
         [{ idempotencyTtlMs: 30 * 86_400_000 + 1 }, /from 1 ms to 30 days/],
         [
-          { appends: [{ expectNextOffset: 0 }] },
+          { appends: [{ log: "default", expectNextOffset: 0 }] },
           /requires an append with records/,
         ],
       ]
     ) await assert.rejects(enqueue(client, {}, fields), pattern);
-    const appends = [{ records: "a" }];
+    const appends = [{ log: "default", records: "a" }];
     await assert.rejects(
       client.transact({ appends, idempotencyTtlMs: 1 }),
       /no idempotency key/,

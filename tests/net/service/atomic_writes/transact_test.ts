@@ -33,7 +33,7 @@ Deno.test("transact() appends to several logs and advances a cursor", () =>
     await client.produce("first");
     const result = await client.transact({
       appends: [
-        { records: ["a", "b"], expectNextOffset: 1 },
+        { log: "default", records: ["a", "b"], expectNextOffset: 1 },
         { log: "new", records: ["c", "d"], expectNextOffset: 0 },
         { log: "in", expectNextOffset: 3 },
       ],

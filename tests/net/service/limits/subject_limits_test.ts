@@ -44,7 +44,7 @@ Deno.test("requests over the rate limit are delayed, and the client retries reje
   await withLimit(["requests", 100], async ({ client, agent }) => {
     const producing = client();
     // Concurrent calls of `produce` would share a request.
-    const appends = [{ records: "x" }];
+    const appends = [{ log: "default", records: "x" }];
     const all = (count: number) =>
       Promise.all(
         Array.from({ length: count }, () => producing.transact({ appends })),

@@ -79,7 +79,9 @@ Deno.test("a confirmation may outlast the timeout, and the request is applied on
 Deno.test("a request that fails after its raise still reports it", () =>
   withFollowerClient(agreeLate, async ({ client, reports }) => {
     await assert.rejects(
-      client.transact({ appends: [{ records: "a", expectNextOffset: 7 }] }),
+      client.transact({
+        appends: [{ log: "default", records: "a", expectNextOffset: 7 }],
+      }),
       { code: "conflict" },
     );
     assert.deepEqual(reports, [[1, 9, true]]);

@@ -62,7 +62,7 @@ Deno.test("createClient()", async (t) => {
         const [token, code] of [
           [nobody, "permission_denied"],
           ["wrong", "unauthenticated"],
-          [undefined, "unauthenticated"],
+          [undefined, "invalid_argument"],
           ["a\r\nb", "invalid_argument"],
           ["", "invalid_argument"],
         ]
@@ -71,6 +71,9 @@ Deno.test("createClient()", async (t) => {
           code,
         });
       }
+      await assert.rejects(produceWith({ addrs, tls: { caFile } }), {
+        code: "unauthenticated",
+      });
     });
 
     await t.step(

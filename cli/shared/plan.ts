@@ -232,13 +232,16 @@ export function omitRemark(plan: Plan, remark: string): Plan {
 }
 
 /**
- * Reports whether a plan loses something: records, a voter, or the position of a reader.
- * A move that skips nothing at most delivers records again.
+ * Reports whether a plan loses something: records, a voter, the position of a reader, or
+ * the outcome of a job. A rewound cursor only delivers records again, whereas a rewound
+ * queue runs ended jobs again and replaces their results.
  */
 function needsConfirmation(plan: ConfirmablePlan): boolean {
   const { records, voters, cursors, isDestructive = false } = plan;
   return isDestructive || records > 0 || voters !== undefined ||
-    cursors.some(({ skipped }) => skipped > 0 || !isMove(plan));
+    cursors.some(({ skipped, repeated, holder }) =>
+      skipped > 0 || (repeated > 0 && holder === QUEUE_HOLDER) || !isMove(plan)
+    );
 }
 
 function isMove({ change }: Plan): boolean {

@@ -47,6 +47,10 @@ import {
   explainMisplacedName,
   explainUnknownSubcommand,
 } from "./options/subcommands.ts";
+import {
+  explainUnknownOption,
+  omitOptionValue,
+} from "./options/unknown_option.ts";
 import type { CommandTrace } from "./shared/command_trace.ts";
 import { addCommands, isCommandName } from "./commands.ts";
 import { hideUrlCredentials } from "./text/url_credentials.ts";
@@ -219,15 +223,22 @@ function expandShorthand(args: readonly string[]): readonly string[] {
  * command's help.
  */
 function formatUsageError(failed: AnyCommand, text: string): string {
-  const original = hideUrlCredentials(text).trim().replace(/^error: /, "")
+  const line = hideUrlCredentials(text).trim().replace(/^error: /, "")
     .replace(/\s+/g, " ")
     .replace(/\.$/, "")
     .replace(
       /^command-argument value ('.*?') is invalid for argument '(.*?)'/,
       "$1 is not a valid $2",
     );
+  const original = omitOptionValue(line);
   const { command, message } = explainUnknownSubcommand(failed, original) ??
-    { command: failed, message: explainMisplacedName(failed, original) };
+    {
+      command: failed,
+      message: explainUnknownOption(
+        failed,
+        explainMisplacedName(failed, original),
+      ),
+    };
   const punctuation = message.endsWith("?") ? "" : ".";
   return `proglog: ${message}${punctuation} See \`${
     fullName(command)

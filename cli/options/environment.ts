@@ -29,6 +29,9 @@ const NON_OPTION_VARIABLES: readonly string[] = [
   "PROGLOG_RUNTIME_DIR",
 ];
 
+/** Names that users guess for a credential. Ignoring one would select a certificate, usually root's. */
+const CREDENTIAL_GUESSES: readonly string[] = ["PROGLOG_TOKEN", "PROGLOG_USER"];
+
 /**
  * Variables for machine-wide directories, which do not depend on the cluster.
  */
@@ -91,6 +94,9 @@ export function findMisspelledVariables(
   return Object.entries(variables).flatMap(([name, value]) => {
     if (!name.startsWith(PREFIX) || known.has(name)) return [];
     if (value === "" || isKubernetesServiceVariable(name, value)) return [];
+    if (CREDENTIAL_GUESSES.includes(name)) {
+      return [{ name, intended: "PROGLOG_AUTH_TOKEN" }];
+    }
     const intended = byNormalizedName.get(
       findClosestMatch(normalize(name), byNormalizedName.keys()) ?? "",
     );

@@ -256,7 +256,14 @@ async function refuseNamesakes(
     ...await listCursorReaders(client, {}, name),
     ...await listReadersByTitle(client, { ...filter, kind: "queue" }, name),
   ];
-  if (readers.length > 0) throw ambiguityError(name, readers, ["--kind group"]);
+  if (readers.length === 0) return;
+  const choices = formatChoices(readers, ["--kind group"]);
+  throw new ProglogError(
+    "invalid_argument",
+    `There is no group ${
+      quoteName(name)
+    }, but \`proglog groups\` lists another reader under that name: choose with ${choices}`,
+  );
 }
 
 /** Returns the error for a name that may mean any of `readers`, or one of the other choices. */
@@ -265,13 +272,21 @@ export function ambiguityError(
   readers: readonly Reader[],
   otherChoices: readonly string[],
 ): ProglogError {
+  const choices = formatChoices(readers, otherChoices);
+  const message = `The name ${
+    quoteName(name)
+  } is ambiguous: choose with ${choices}`;
+  return new ProglogError("invalid_argument", message);
+}
+
+function formatChoices(
+  readers: readonly Reader[],
+  otherChoices: readonly string[],
+): string {
   const choices = readers.slice(0, 5).map((it) =>
     `--kind ${it.kind} --topic ${it.topics[0]!.topic}`
   );
-  const message = `The name ${quoteName(name)} is ambiguous: choose with ${
-    [...otherChoices, ...choices].join(" or ")
-  }`;
-  return new ProglogError("invalid_argument", message);
+  return [...otherChoices, ...choices].join(" or ");
 }
 
 /** Reports whether a consumer group exists and is visible. */

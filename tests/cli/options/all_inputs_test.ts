@@ -304,7 +304,6 @@ testEach(
       PROGLOG_SERVICE_HOST: "10.0.0.1",
       PROGLOG_SERVICE_PORT_RPC: "8400",
       PROGLOG_RECORD_TOPIC: "orders",
-      PROGLOG_TOKEN: "secret",
       PROGLOG_VERSION: "1",
       ...!findOption(command, "fsync") && { PROGLOG_FSYNK: "never" },
     }];

@@ -685,6 +685,19 @@ testWith(
       [{ podLabels: { version: 1 } }, /podLabels.version has the number 1/],
       [{ extraEnv: [{ name: "A", value: 83 }] }, /A in extraEnv has the/],
       [{ image: "proglog:1.0" }, /image must be a map/],
+      [
+        { storage: { size: "50Gi" } },
+        /storage must be a single value, not a map/,
+      ],
+      [
+        { kafka: { port: [9092] } },
+        /kafka.port must be a single value, not a list/,
+      ],
+      [
+        { extraArgs: "--fsync=never" },
+        /extraArgs must be a list, not a single/,
+      ],
+      [{ console: { resources: "1Gi" } }, /console.resources must be a map/],
       [{ enabled: false }, /enabled=false has no effect/],
       [{ config: { "rpc-port": 1 } }, /config.rpc-port has no effect/],
       [{ extraEnv: [{ name: "PROGLOG_JOIN", value: "a" }] }, /passes --join/],

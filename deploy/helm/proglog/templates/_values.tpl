@@ -83,8 +83,8 @@ because its spelling is lost.
 {{- end -}}
 
 {{/*
-Refuses unknown keys. A key that starts with x- may hold YAML anchors, and a parent chart
-may pass `global` and the condition `enabled`.
+Refuses unknown keys, and values of another shape than their default. A key that starts
+with x- may hold YAML anchors, and a parent chart may pass `global` and the condition `enabled`.
 */}}
 {{- define "proglog.checkKeys" -}}
 {{- if eq (toString .Values.enabled) "false" -}}
@@ -110,15 +110,26 @@ may pass `global` and the condition `enabled`.
   "networkPolicy." "enabled clients scrapers externalClients consoleClients egress"
   "podDisruptionBudget." "enabled"
 -}}
+{{- /* A template cannot read values.yaml, so these name the keys that are neither scalars nor sections. */ -}}
+{{- $lists := splitList " " "imagePullSecrets extraArgs extraEnv extraVolumes extraVolumeMounts dnsNames loadBalancerSourceRanges tolerations topologySpreadConstraints clients scrapers externalClients consoleClients egress" -}}
+{{- $maps := splitList " " "global config issuerRef annotations labels resources podAnnotations podLabels nodeSelector affinity" -}}
 {{- range $prefix, $keys := $known -}}
 {{- $section := $.Values -}}
 {{- range splitList "." $prefix | compact }}{{ $section = get $section . | default dict }}{{ end -}}
 {{- if not (kindIs "map" $section) -}}
 {{- fail (printf "%s must be a map with the keys: %s" (trimSuffix "." $prefix) $keys) -}}
 {{- end -}}
-{{- range $key, $_ := $section -}}
+{{- range $key, $value := $section -}}
 {{- if not (or (has $key (splitList " " $keys)) (hasPrefix "x-" $key)) -}}
 {{- fail (printf "%s%s is not a value of this chart. The keys here are: %s" $prefix $key $keys) -}}
+{{- end -}}
+{{- $isUnset := has (toJson $value) (list "null" "\"\"") -}}
+{{- if not (or $isUnset (hasPrefix "x-" $key) (hasKey $known (printf "%s%s." $prefix $key))) -}}
+{{- $expected := has $key $lists | ternary "list" (has $key $maps | ternary "map" "single value") -}}
+{{- $actual := kindIs "slice" $value | ternary "list" (kindIs "map" $value | ternary "map" "single value") -}}
+{{- if ne $actual $expected -}}
+{{- fail (printf "%s%s must be a %s, not a %s: `helm show values` prints its default" $prefix $key $expected $actual) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -9,6 +9,7 @@ import {
   toVariableName,
   VARIABLE_PREFIX as PREFIX,
 } from "../../net/settings/sources.ts";
+import { GUESSED_VARIABLES } from "../../net/settings/token.ts";
 
 /**
  * Known variables that do not correspond to an option: directories, the token, and the
@@ -28,9 +29,6 @@ const NON_OPTION_VARIABLES: readonly string[] = [
   "PROGLOG_RECORD_TOPIC",
   "PROGLOG_RUNTIME_DIR",
 ];
-
-/** Names that users guess for a credential. Ignoring one would select a certificate, usually root's. */
-const CREDENTIAL_GUESSES: readonly string[] = ["PROGLOG_TOKEN", "PROGLOG_USER"];
 
 /**
  * Variables for machine-wide directories, which do not depend on the cluster.
@@ -94,12 +92,11 @@ export function findMisspelledVariables(
   return Object.entries(variables).flatMap(([name, value]) => {
     if (!name.startsWith(PREFIX) || known.has(name)) return [];
     if (value === "" || isKubernetesServiceVariable(name, value)) return [];
-    if (CREDENTIAL_GUESSES.includes(name)) {
-      return [{ name, intended: "PROGLOG_AUTH_TOKEN" }];
-    }
     const intended = byNormalizedName.get(
       findClosestMatch(normalize(name), byNormalizedName.keys()) ?? "",
-    );
+    ) ??
+      // Ignoring a guessed credential would select a certificate, usually root's.
+      (GUESSED_VARIABLES.includes(name) ? "PROGLOG_AUTH_TOKEN" : undefined);
     return intended === undefined ? [] : [{ name, intended }];
   });
 }

@@ -1,4 +1,4 @@
-/** The --if-not-exists option of the commands that create something. */
+/** The options --if-not-exists and --if-exists, which make a creation or a deletion repeatable. */
 import { printNotice } from "../terminal/output.ts";
 import { Option } from "./commander.ts";
 import { commandLineOnly } from "./options.ts";
@@ -9,6 +9,16 @@ export function ifNotExistsOption(
 ): Option<"--if-not-exists"> {
   return commandLineOnly(
     new Option("--if-not-exists", `succeed without a change if ${condition}`),
+  );
+}
+
+/** Creates --if-exists. `noun` is what the command deletes, such as "topic". */
+export function ifExistsOption(noun: string): Option<"--if-exists"> {
+  return commandLineOnly(
+    new Option(
+      "--if-exists",
+      `skip a ${noun} that does not exist, instead of failing`,
+    ),
   );
 }
 

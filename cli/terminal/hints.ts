@@ -67,6 +67,11 @@ export function findHint(error: ProglogError, commandName = ""): string {
   if (commandName === "doctor" && error.details.kind === "access_unconfirmed") {
     return "Start the other nodes, so that they elect a leader. Until then, point --addr at a node that has kept its data";
   }
+  const isTopicMissing = error.details.kind === "unknown_topic" ||
+    error.details.kind === "unknown_log";
+  if (commandName === "topics delete" && isTopicMissing) {
+    return "List the topics with `proglog topics`, or add --if-exists to skip a missing one";
+  }
   const isAclMissing = error.code === "not_found" &&
     error.details.kind === "acl";
   if (commandName === "agent" && isAclMissing) return MISSING_ACL_HINT;

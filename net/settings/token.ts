@@ -16,7 +16,7 @@ const CREDENTIAL_VARIABLES = [
 ];
 
 /** Names that people guess for those variables. */
-const GUESSED_VARIABLES = [
+export const GUESSED_VARIABLES: readonly string[] = [
   "token",
   "api-token",
   "api-key",

@@ -7,6 +7,7 @@ import type {
   AccessOutcome,
   SettingInfo,
 } from "../../../net/access_types.ts";
+import { writeAtomically } from "../../../net/os/files.ts";
 import {
   type CommandWith,
   Option,
@@ -57,7 +58,7 @@ function defineForcible(name: string, help: Help) {
   return addClientOptions(defineCommand(name, help)).addOption(commandLineOnly(
     new Option(
       "--force",
-      "allow a change that locks you out, or gives a user the access of its name in policy.csv or of a deleted user",
+      "allow a change that locks you out, disables an unknown name, or gives a user the access of its name in policy.csv or of a deleted user",
     ),
   ));
 }
@@ -70,13 +71,32 @@ export function toChanges(
   return entries.map((entry) => ({ operation, entry }));
 }
 
-/** Applies or previews changes, and prints the result with the new token, if any. */
+/** A new token, and the file that receives it instead of stdout. */
+interface NewToken {
+  readonly token?: string | undefined;
+  readonly path?: string | undefined;
+}
+
+/** Applies or previews changes, prints the result, and delivers the new token, if any. */
 export async function runChange(
   command: ChangeCommand,
   changes: readonly AccessChange<SettingInfo>[],
-  token?: string,
+  { token, path }: NewToken = {},
 ): Promise<void> {
-  printResult(command, await send(command, changes), { token });
+  const result = await send(command, changes);
+  printResult(command, result, path === undefined ? { token } : {});
+  if (token === undefined || path === undefined || command.opts().dryRun) {
+    return;
+  }
+  try {
+    writeAtomically({ path, text: `${token}\n`, mode: 0o600 });
+  } catch (error) {
+    printNotice(
+      "the new token is lost: `proglog users token create` creates another",
+    );
+    throw error;
+  }
+  printNotice(`wrote the token to ${path}; use it with --token-file`);
 }
 
 /**

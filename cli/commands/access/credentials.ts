@@ -46,6 +46,14 @@ export function expiresOption() {
   );
 }
 
+/** Declares --token-out. */
+export function tokenOutOption() {
+  return textOption(
+    "--token-out <path>",
+    "write the token to this file instead of stdout, only if one is created; a new file gets mode 0600",
+  );
+}
+
 /** Returns a new token, and the entry that stores its hash. */
 export async function newToken(
   command: ClientCommand,
@@ -88,11 +96,16 @@ function createTokenCommand(): AnyCommand {
   return defineChange("create", {
     summary: "create another token for a user, and print it once",
     examples: ["proglog users token create shop --expires 90d > shop.token"],
-  }).argument("<name>", NAME_HELP).addOption(expiresOption()).action(
-    async (subject, { expires }, command) => {
+  }).argument("<name>", NAME_HELP).addOption(expiresOption()).addOption(
+    tokenOutOption(),
+  ).action(
+    async (subject, { expires, tokenOut }, command) => {
       await requireUser(command, subject);
       const { token, entry } = await newToken(command, subject, expires);
-      await runChange(command, toChanges("create", [entry]), token);
+      await runChange(command, toChanges("create", [entry]), {
+        token,
+        path: tokenOut,
+      });
     },
   );
 }

@@ -4,7 +4,10 @@ import { DEFAULT_LOG, quoteName } from "../../../core/names.ts";
 import type { AccessInfo, AccessInput } from "../../../net/access_types.ts";
 import { type AnyCommand, Option } from "../../options/commander.ts";
 import { grantOption, toGrants } from "../../options/grant_option.ts";
-import { ifNotExistsOption } from "../../options/if_not_exists.ts";
+import {
+  ifExistsOption,
+  ifNotExistsOption,
+} from "../../options/if_not_exists.ts";
 import {
   addClientOptions,
   type ClientCommand,
@@ -36,8 +39,10 @@ import {
   passwordCommand,
   readPasswordEntries,
   tokenCommand,
+  tokenOutOption,
 } from "./credentials.ts";
 import { formatEntry, listEntries, printListing } from "./entries.ts";
+import type { Rule } from "./rules_file.ts";
 import { readClusterTimeMs } from "../../shared/cluster_time.ts";
 
 const NAME_HELP = "name of the user";
@@ -67,6 +72,7 @@ function createCommand(): AnyCommand {
     summary: "create a user with its grants and a credential",
     examples: [
       "proglog users create shop --grant consume:orders > shop.token",
+      "proglog users create shop --if-not-exists --token-out shop.token",
       "proglog users create etl --grant 'produce,create:etl-*' --credential password",
       "proglog users create alice --role analysts --certificate alice-client.pem",
     ],
@@ -93,20 +99,27 @@ function createCommand(): AnyCommand {
       textOption("--certificate <path>", "register this client certificate"),
     )
     .addOption(expiresOption())
+    .addOption(tokenOutOption())
     .addOption(ifNotExistsOption("the user exists"))
     .action(async (subject, options, command) => {
-      const { role = [], certificate, expires } = options;
+      const { role = [], certificate, expires, tokenOut } = options;
       const { credential = certificate === undefined ? "token" : "none" } =
         options;
       if (expires !== undefined && credential !== "token") {
         command.error("--expires applies only to a token");
       }
+      if (tokenOut !== undefined && credential !== "token") {
+        command.error("--token-out applies only to a token");
+      }
       const created = credential === "token"
         ? await newToken(command, subject, expires)
         : undefined;
-      const entries: AccessInput[] = [
+      const rules = [
         ...toGrants(subject, options.grant),
         ...role.map((role) => ({ kind: "membership", subject, role } as const)),
+      ];
+      const entries: AccessInput[] = [
+        ...rules,
         ...created ? [created.entry] : [],
         ...certificate === undefined
           ? []
@@ -117,7 +130,7 @@ function createCommand(): AnyCommand {
         await runChange(command, [
           { operation: "create", entry: { kind: "user", subject } },
           ...toChanges("put", entries),
-        ], created?.token);
+        ], { token: created?.token, path: tokenOut });
       } catch (error) {
         if (!options.ifNotExists || !isProglogError(error, "already_exists")) {
           throw error;
@@ -126,8 +139,28 @@ function createCommand(): AnyCommand {
         printNotice(
           `user ${subject} already exists, and keeps its grants and credentials`,
         );
+        await warnOfMissingRules(command, subject, rules);
+        if (created && tokenOut === undefined) {
+          printNotice(
+            "no token was printed; unlike a redirection, --token-out keeps an existing file",
+          );
+        }
       }
     });
+}
+
+/** Names the requested grants and roles that an existing user lacks. */
+async function warnOfMissingRules(
+  command: ClientCommand,
+  subject: string,
+  rules: readonly Rule[],
+): Promise<void> {
+  if (rules.length === 0) return;
+  const stored = await listEntries(command, { subject });
+  const present = new Set(stored.map((entry) => formatEntry(entry)));
+  for (const text of rules.map((rule) => formatEntry(rule))) {
+    if (!present.has(text)) printNotice(`not added: ${text}`);
+  }
 }
 
 function listCommand(): AnyCommand {
@@ -275,8 +308,16 @@ function disableCommand(): AnyCommand {
   }).argument(
     "<name>",
     "name of a user, as in its certificate or token",
-  ).action((subject, _, command) =>
-    runRemoval(
+  ).action(async (subject, { force }, command) => {
+    if (!force && !await isKnownName(command, subject)) {
+      throw new ProglogError(
+        "not_found",
+        `Cannot disable ${
+          quoteName(subject)
+        }: neither the cluster's state nor policy.csv has this name. If a certificate or a token file has it, add --force`,
+      );
+    }
+    await runRemoval(
       command,
       toChanges("put", [{ kind: "user", subject, state: "disabled" }]),
       ({ results }) =>
@@ -287,8 +328,31 @@ function disableCommand(): AnyCommand {
             }: unless it is a subject of policy.csv, check that it is the name in the certificate or token`,
           ]
           : [],
-    )
-  );
+    );
+  });
+}
+
+/** Reports whether the cluster's state or policy.csv has a name. */
+async function isKnownName(
+  command: ClientCommand,
+  subject: string,
+): Promise<boolean> {
+  if ((await listEntries(command, { subject })).length > 0) return true;
+  // No call lists the subjects of policy.csv, but a token for one of them needs consent.
+  const { entry } = await newToken(command, subject, undefined);
+  const creation = toChanges("create", [{ kind: "user", subject }, entry]);
+  try {
+    await withClient(
+      readClientOptions(command),
+      ({ access }) => access.change(creation, { mode: "dry_run" }),
+    );
+    return false;
+  } catch (error) {
+    const needsConsent = isProglogError(error) &&
+      error.details.kind === "access_consent";
+    if (needsConsent) return true;
+    throw error;
+  }
 }
 
 function enableCommand(): AnyCommand {
@@ -308,7 +372,18 @@ function deleteCommand(): AnyCommand {
     summary:
       "delete a user with its credentials and rules, and reject its name",
     examples: ["proglog users delete shop"],
-  }).argument("<name>", NAME_HELP).action((subject, _, command) =>
-    runRemoval(command, toChanges("remove", [{ kind: "user", subject }]))
+  }).argument("<name>", NAME_HELP).addOption(ifExistsOption("user")).action(
+    async (subject, { ifExists, json }, command) => {
+      try {
+        await runRemoval(
+          command,
+          toChanges("remove", [{ kind: "user", subject }]),
+        );
+      } catch (error) {
+        if (!ifExists || !isProglogError(error, "not_found")) throw error;
+        if (json) printJson({ done: false, results: [] });
+        printNotice(`user ${subject} does not exist`);
+      }
+    },
   );
 }

@@ -104,6 +104,7 @@ export function setCommand(): AnyCommand {
         const queue = values.queue ?? await findDefaultQueue(client, topic);
         const isKnown = !options.json &&
           await hasQueue(client, { topic, queue });
+        const isNewTopic = await isTopicMissing(client, topic);
         const { partitions } = await client.queues.open({
           topic,
           queue,
@@ -112,6 +113,7 @@ export function setCommand(): AnyCommand {
           runningMax: maxRunning,
           resultTtlMs: resultTtl,
         });
+        if (isNewTopic) printNotice(`created topic ${topic}`);
         if (options.json) return printJson({ topic, queue, partitions });
         const extent = partitions > 1 ? ` (${partitions} partitions)` : "";
         printEscaped(`set ${describeTopicQueue(topic, queue)}${extent}`);
@@ -134,6 +136,21 @@ async function findDefaultQueue(
     return info!.queue;
   } catch (error) {
     if (isProglogError(error, "not_found")) return QUEUE_NAME_DEFAULT;
+    throw error;
+  }
+}
+
+/** Reports whether a topic is missing, as far as the caller may know. */
+async function isTopicMissing(
+  { logs }: ProglogClient,
+  topic: string,
+): Promise<boolean> {
+  try {
+    await logs.describe(topic);
+    return false;
+  } catch (error) {
+    if (isProglogError(error, "permission_denied")) return false;
+    if (isProglogError(error, "not_found")) return true;
     throw error;
   }
 }

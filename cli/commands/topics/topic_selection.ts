@@ -39,6 +39,8 @@ export function defineChangeCommand(...args: Parameters<typeof defineCommand>) {
 
 /** A change to one topic. */
 interface TopicChange {
+  /** Whether a named topic that does not exist is skipped, instead of failing the command. */
+  readonly skipsMissing?: boolean;
   /** Returns the plan of a dry run. */
   preview(
     client: ProglogClient,
@@ -52,7 +54,7 @@ interface TopicChange {
 /** Confirms and runs a command that `defineChangeCommand` has declared. */
 export async function changeTopics(
   command: CommandWith<OptionsOf<typeof defineChangeCommand>>,
-  { preview, run }: TopicChange,
+  { preview, run, skipsMissing = false }: TopicChange,
 ): Promise<void> {
   const { args } = command;
   const { prefix } = command.opts();
@@ -68,15 +70,16 @@ export async function changeTopics(
     );
   }
   await withClient(options, async (client) => {
-    if (args.length === 1) {
+    const named = skipsMissing ? await omitMissing(client, args) : args;
+    if (named.length === 1) {
       const execution = await confirmPlan(
         command,
-        (_, previews) => preview(client, args[0]!, previews),
+        (_, previews) => preview(client, named[0]!, previews),
       );
-      return await run(client, args[0]!, execution);
+      return await run(client, named[0]!, execution);
     }
     const names = prefix === undefined
-      ? [...new Set(args)]
+      ? [...new Set(named)]
       : await selectByPrefix(client, prefix, command.name());
     const plans: ConfirmablePlan[] = [];
     let doneCount = 0;
@@ -110,6 +113,24 @@ export async function changeTopics(
       throw new ProglogError(cause.code, message, { details: cause.details });
     }
   });
+}
+
+/** Returns the names of the topics that exist, and prints a notice for each other name. */
+async function omitMissing(
+  { topics }: ProglogClient,
+  names: readonly string[],
+): Promise<string[]> {
+  const existing: string[] = [];
+  for (const name of names) {
+    try {
+      await topics.describe(name);
+      existing.push(name);
+    } catch (error) {
+      if (!isProglogError(error, "not_found")) throw error;
+      printNotice(`topic ${name} does not exist`);
+    }
+  }
+  return existing;
 }
 
 /** Returns the topics with a prefix, except the default topic and, unless `verb` is "delete", dead letters. */

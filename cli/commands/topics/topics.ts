@@ -26,6 +26,7 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import {
+  ifExistsOption,
   ifNotExistsOption,
   warnOfOtherSettings,
 } from "../../options/if_not_exists.ts";
@@ -378,26 +379,29 @@ function deleteCommand(): AnyCommand {
   return defineChangeCommand("delete", {
     summary: "delete topics with the records and readers of all partitions",
     examples: ["proglog topics delete --prefix test- --dry-run"],
-  }).action(async (names, { json }, cmd) => {
-    await warnIfBackupStalled(readClientOptions(cmd));
-    await changeTopics(cmd, {
-      async preview(client, name, previews) {
-        const plan = await deleteTopic(client, name, previews);
-        const schedules = await formatScheduleIds(client, name);
-        return { ...plan, isDestructive: schedules !== undefined };
-      },
-      async run(client, name, execution) {
-        const plan = await deleteTopic(client, name, execution);
-        printPlan(plan, { json, extraFields: { name } });
-      },
-    });
-    // A prefix selects the dead-letter logs too.
-    if (names.length === 0) return;
-    await withClient(
-      readClientOptions(cmd),
-      (client) => reportDeadLetterLogs(client, names),
-    );
-  });
+  }).addOption(ifExistsOption("topic")).action(
+    async (names, { json, ifExists }, cmd) => {
+      await warnIfBackupStalled(readClientOptions(cmd));
+      await changeTopics(cmd, {
+        skipsMissing: ifExists ?? false,
+        async preview(client, name, previews) {
+          const plan = await deleteTopic(client, name, previews);
+          const schedules = await formatScheduleIds(client, name);
+          return { ...plan, isDestructive: schedules !== undefined };
+        },
+        async run(client, name, execution) {
+          const plan = await deleteTopic(client, name, execution);
+          printPlan(plan, { json, extraFields: { name } });
+        },
+      });
+      // A prefix selects the dead-letter logs too.
+      if (names.length === 0) return;
+      await withClient(
+        readClientOptions(cmd),
+        (client) => reportDeadLetterLogs(client, names),
+      );
+    },
+  );
 }
 
 /** Deletes a topic, and adds its schedules to the remarks of the plan. */

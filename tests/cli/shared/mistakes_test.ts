@@ -55,4 +55,41 @@ Deno.test("proglog handles mistaken and repeated commands", (t) =>
         ) await expect(line, advice, USAGE);
       },
     );
-  }));
+
+    await t.step("a repeated creation keeps the token file", async () => {
+      const path = `${directory}/shop.token`;
+      const line =
+        `users create shop --if-not-exists --token-out ${path} --grant consume:t`;
+      await expect(`${line} --dry-run`, /would add/);
+      assert.throws(() => Deno.statSync(path), Deno.errors.NotFound);
+      assert.doesNotMatch(await expect(line, /wrote the token/), /proglog_/);
+      assert.equal(Deno.statSync(path).mode & 0o777, 0o600);
+      const { err } = await run(`${line} --grant produce:t`);
+      assert.match(err, /not added: .*produce/);
+      assert.doesNotMatch(err, /consume/);
+      const consume = `consume -t t --token-file ${path}`;
+      await expect(consume, /^a/);
+      const first = Deno.readTextFileSync(path);
+      await expect(`users token create shop --token-out ${path}`, /wrote/);
+      assert.notEqual(Deno.readTextFileSync(path), first);
+      await expect(consume, /^a/);
+    });
+
+    await t.step("only --force disables an unknown name", async () => {
+      await expect("users disable shopp --yes", /add --force/, FAILS);
+      await expect("users disable shopp --yes --force", /disabled/);
+      await expect("users disable app --yes", /disabled/);
+    });
+
+    await t.step("--if-exists makes a deletion repeatable", async () => {
+      await expect("queues set x", /created topic x/);
+      assert.doesNotMatch((await run("queues set x")).err, /created/);
+      const line = "topics delete x y --yes";
+      await expect(line, /^(?!.*create it).*--if-exists/s, FAILS);
+      await expect(`${line} --if-exists`, /^deleted topic "?x/);
+      await expect(`${line} --if-exists`, /topic x does not exist/);
+      await expect("users delete shop --yes --if-exists", /removed/);
+      await expect("users delete shop --yes --if-exists", /shop/);
+      await expect("users delete nobody --if-exists", /does not exist/);
+    });
+  }, { "policy.csv": "\np, app, other, consume\n" }));

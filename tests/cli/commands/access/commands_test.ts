@@ -64,25 +64,6 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     await expect("users delete shpo", /does not exist/, FAILS);
   },
 
-  async "an application's PROGLOG_TOKEN does not replace the certificate"(
-    { expect, directory, address },
-  ) {
-    const env = {
-      PROGLOG_TOKEN: "other",
-      PROGLOG_CONFIG_DIR: directory,
-      PROGLOG_ADDR: address,
-    };
-    await expect("users", /^USER/, { env });
-    const { bearer, tls } = await discoverCluster({
-      needs: "certificate",
-      env: (name) => env[name],
-    });
-    assert.deepEqual([bearer, tls.certFile], [
-      undefined,
-      `${directory}/root-client.pem`,
-    ]);
-  },
-
   async "a password comes only from stdin"({ expect }) {
     await expect("users password set shop", /empty/, FAILS);
     await expect("users password set shop", /one line/, {

@@ -70,7 +70,7 @@ Deno.test("doctor history lists a disabled user, and no change that widens acces
   withSecureCluster(async ({ expect }) => {
     await expect("users create shop", /added/);
     await expect("users disable shop --yes", /disabled/);
-    await expect("users disable ghost --yes", /disabled/);
+    await expect("users disable ghost --force --yes", /disabled/);
     await expect("users enable shop", /changed/);
     await expect("access grants-only on --yes", /added/);
     await expect("access grants-only off --yes", /removed/);

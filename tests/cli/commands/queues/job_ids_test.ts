@@ -380,7 +380,10 @@ Deno.test("queues set warns that an application may undo the change of a queue",
       (await run(`queues set mail ${change}`)).err,
       /undoes this change/,
     );
-    assert.equal((await run(`queues set other ${change}`)).err, "");
+    assert.equal(
+      (await run(`queues set other ${change}`)).err,
+      "proglog: created topic other\n",
+    );
   }));
 
 Deno.test("queues discard aborts a replaced run, and fails because the new job is done", async () => {

@@ -50,6 +50,7 @@ function stringify(value: unknown, name: string): string {
 
 /** Returns the first loss in `input`, which is the property `key` of its parent. */
 function findLoss(input: unknown, key: string | number): Loss | undefined {
+  if (typeof input === "string" || Number.isFinite(input)) return undefined;
   const value = hasToJson(input) ? input.toJSON(`${key}`) : input;
   if (
     value === null && Object.prototype.toString.call(input) === "[object Date]"
@@ -73,9 +74,12 @@ function findLoss(input: unknown, key: string | number): Loss | undefined {
   }
   const remedy = value.constructor === Object ? undefined : findRemedy(value);
   if (remedy) return { path: "", actual: describeType(value), remedy };
-  for (const name of Object.keys(value)) {
+  // This loop is faster than one over `Object.keys`.
+  for (const name in value) {
     const loss = findLoss((value as Record<string, unknown>)[name], name);
-    if (loss) return { ...loss, path: `.${name}${loss.path}` };
+    if (loss && Object.hasOwn(value, name)) {
+      return { ...loss, path: `.${name}${loss.path}` };
+    }
   }
   return undefined;
 }

@@ -78,7 +78,7 @@ Deno.test("Copies and rollbacks, and Move an archive: the backup resumes with wh
       cpSync(cluster.dataDirectory(NODE), path, { recursive: true });
     const followRow = async (cause: string, symptom: RegExp) => {
       await untilStatus(cluster, symptom);
-      await cluster.run(...readCommands(cause)[0]);
+      await cluster.run(...readCommands(cause)[0], "--yes");
       await untilBackedUp(cluster);
       await ledger.untilCommitted();
     };
@@ -150,6 +150,8 @@ testWith(
       for (const command of readCommands("## A full archive")) {
         const { code, stderr } = await workspace.run([
           ...command,
+          // At a terminal, the operator would answer a question.
+          ...command.includes("pack") ? [] : ["--yes"],
           ...cluster.addresses,
         ]);
         assert.ok(

@@ -89,7 +89,7 @@ async function produceUntilKilled(
   assert.equal(code, 1, "produce must fail when its agent is gone");
   assert.match(
     await stderr,
-    /^proglog: .*refused.*Retrying.*check the end of the log/s,
+    /^proglog: .*refused.*Retrying.*check the end of the topic/s,
   );
   return stdout.split("\n").filter((line) => line !== "")
     .map((line) => JSON.parse(line).count as number)

@@ -55,6 +55,7 @@ import {
   type WorkOptions,
 } from "./work.ts";
 import { checkArgumentCount } from "./arguments.ts";
+import type { ChangedObject } from "./call_order.ts";
 
 /** Maximum time for which one request waits for a job to finish. */
 const WAIT_MAX_MS = 30_000;
@@ -314,11 +315,12 @@ export class JobQueue<Data = unknown, Result = unknown> {
   async cancel(id: JobId): Promise<boolean> {
     checkArgumentCount("queue.cancel()", arguments, ["id"]);
     const selection = { ...this.#select(id), drop: true };
-    return await this.#changeJob(id, {
-      action: "cancel",
-      send: () => this.#queues.discardJobs(selection),
-      appliesTo: ({ state }) => !["done", "dead", "resolved"].includes(state),
-    });
+    return await this.#change(toObject("job", id), () =>
+      this.#changeJob(id, {
+        action: "cancel",
+        send: () => this.#queues.discardJobs(selection),
+        appliesTo: ({ state }) => !["done", "dead", "resolved"].includes(state),
+      }));
   }
 
   /**
@@ -343,11 +345,12 @@ export class JobQueue<Data = unknown, Result = unknown> {
       state: "dead",
       ...(value && { value }),
     } as const;
-    return await this.#changeJob(id, {
-      action: "retry",
-      send: () => this.#queues.retryJobs(selection),
-      appliesTo: (job) => toState(job) === "dead",
-    });
+    return await this.#change(toObject("job", id), () =>
+      this.#changeJob(id, {
+        action: "retry",
+        send: () => this.#queues.retryJobs(selection),
+        appliesTo: (job) => toState(job) === "dead",
+      }));
   }
 
   /**
@@ -404,24 +407,27 @@ export class JobQueue<Data = unknown, Result = unknown> {
   /** Creates or replaces a schedule. Any number of processes may declare the same one. */
   async schedule(id: JobId, schedule: Schedule<Data>): Promise<ScheduleChange> {
     checkArgumentCount("queue.schedule()", arguments, ["id", "schedule"]);
-    return await this.#whenOpen(() =>
-      this.#queues.putSchedule(this.#topic, id, schedule)
+    return await this.#change(
+      toObject("schedule", id),
+      () => this.#queues.putSchedule(this.#topic, id, schedule),
     );
   }
 
   /** Deletes a schedule, and reports whether it existed. Its jobs remain. */
   async unschedule(id: JobId): Promise<boolean> {
     checkArgumentCount("queue.unschedule()", arguments, ["id"]);
-    return await this.#whenOpen(() =>
-      this.#queues.deleteSchedule(this.#topic, id)
+    return await this.#change(
+      toObject("schedule", id),
+      () => this.#queues.deleteSchedule(this.#topic, id),
     );
   }
 
   /** Adds one job of a schedule now, and returns the job's ID. See `Queues.runSchedule`. */
   async runSchedule(id: JobId): Promise<string> {
     checkArgumentCount("queue.runSchedule()", arguments, ["id"]);
-    return await this.#whenOpen(() =>
-      this.#queues.runSchedule(this.#topic, id)
+    return await this.#change(
+      toObject("schedule", id),
+      () => this.#queues.runSchedule(this.#topic, id),
     );
   }
 
@@ -434,16 +440,18 @@ export class JobQueue<Data = unknown, Result = unknown> {
   /** Stops the assignment of jobs to all workers. Running jobs finish. */
   async pause(): Promise<QueuePauseResult> {
     checkArgumentCount("queue.pause()", arguments, []);
-    return await this.#whenOpen(() =>
-      this.#queues.pause({ topic: this.#topic, queue: this.#queue })
+    return await this.#change(
+      { kind: "queue", id: this.#queue },
+      () => this.#queues.pause({ topic: this.#topic, queue: this.#queue }),
     );
   }
 
   /** Ends a pause. */
   async resume(): Promise<QueuePauseResult> {
     checkArgumentCount("queue.resume()", arguments, []);
-    return await this.#whenOpen(() =>
-      this.#queues.resume({ topic: this.#topic, queue: this.#queue })
+    return await this.#change(
+      { kind: "queue", id: this.#queue },
+      () => this.#queues.resume({ topic: this.#topic, queue: this.#queue }),
     );
   }
 
@@ -481,10 +489,21 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /** Passes jobs to the batcher at once, so that the opening cannot reorder calls. */
   #addJobs(jobs: readonly TransactNewJob[]): Promise<boolean[]> {
-    const opened = this.open();
-    const opening = this.#isOpen ? undefined : opened;
-    return this.#detectDeletion(() =>
-      this.#deps.jobBatcher.add(this.#topic, jobs, opening)
+    return this.#deps.callOrder.add(this.#topic, jobs, () => {
+      const opened = this.open();
+      const opening = this.#isOpen ? undefined : opened;
+      return this.#detectDeletion(() =>
+        this.#deps.jobBatcher.add(this.#topic, jobs, opening)
+      );
+    });
+  }
+
+  /** Like `#whenOpen`, after the client's earlier changes of the same object. */
+  #change<T>(object: ChangedObject, call: () => Promise<T>): Promise<T> {
+    return this.#deps.callOrder.change(
+      this.#topic,
+      object,
+      () => this.#whenOpen(call),
     );
   }
 
@@ -517,7 +536,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
   }): Promise<boolean> {
     const lookup = { log: this.#topic, queue: this.#queue, id };
     for (let attempt = 0;; attempt++) {
-      const { skipped: [skipped] } = await this.#whenOpen(send);
+      const { skipped: [skipped] } = await send();
       if (skipped === undefined) return true;
       const job = await this.#queues.job(lookup).catch((error) => {
         if (!isUnknownJob(error)) throw error;
@@ -662,4 +681,9 @@ function encodeResult(value: unknown): Uint8Array {
     "too_large",
     `Cannot store a result of ${result.length} bytes: the limit is ${JOB_RESULT_BYTES_MAX}`,
   );
+}
+
+/** Returns the job or the schedule that an ID names. Throws `invalid_argument`. */
+function toObject(kind: "job" | "schedule", id: JobId): ChangedObject {
+  return { kind, id: jobId(id, "id") };
 }

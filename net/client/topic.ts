@@ -21,6 +21,7 @@ import {
   type TopicProduceResult,
 } from "./produce.ts";
 import { type FoundRecord, GET_CHECKS, type GetOptions } from "./get.ts";
+import type { CallOrder } from "./call_order.ts";
 import type { JobBatcher } from "./job_batcher.ts";
 import type { Plan } from "./plan.ts";
 import {
@@ -108,6 +109,7 @@ export interface TopicDependencies
   readonly transact: Transact;
   readonly topicCombiner: TopicCombiner;
   readonly jobBatcher: JobBatcher;
+  readonly callOrder: CallOrder;
 }
 
 /**

@@ -31,7 +31,15 @@ export function explainUnknownOption(
   const names = command.options.filter(({ hidden }) => !hidden)
     .map((option) => option.name());
   const sharing = findByWords(name, names);
-  const meant = sharing.length > 0 ? formatFlags(sharing, " or ") : similar;
+  // Several options may share the first word, and the closest spelling may be the wrong one.
+  const related = sharing.length > 0
+    ? sharing
+    : names.filter((other) => other.startsWith(`${name.split("-")[0]}-`));
+  const meant = related.length > 0
+    ? formatFlags(related, " or ")
+    : similar === "--help"
+    ? undefined
+    : similar;
   const variable = sharing.includes("token-file")
     ? ", or the variable PROGLOG_AUTH_TOKEN"
     : "";

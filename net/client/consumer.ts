@@ -118,13 +118,22 @@ export interface ConsumeRange extends LogSelector {
   readonly signal?: AbortSignal;
 }
 
-/** Checks the argument of `start`, which two of its values would ignore. */
+/** Checks the argument of `start`, which two of its values need and two would ignore. */
 function checkStartOffset(
   value: unknown,
   name: string,
   { start }: Readonly<Record<string, unknown>> = {},
 ): number | undefined {
   const offset = optional(wholeNumber)(value, name);
+  if (offset === undefined && (start === "time" || start === "tail")) {
+    const unit = start === "time"
+      ? "milliseconds since 1970"
+      : "a number of records";
+    throw invalidArgumentError(name, {
+      actual: "none",
+      expected: `${unit} with start: "${start}"`,
+    });
+  }
   if (!offset || (start !== "earliest" && start !== "latest")) return offset;
   throw invalidArgumentError(name, {
     actual: `${offset}; omit start to begin at that offset`,

@@ -674,9 +674,9 @@ export class Subscription
 
   #warnOfLoss(count: number, offset: number): void {
     const { log = DEFAULT_LOG, cursor, onWarning } = this.#deps.options;
-    const message = `Cursor "${cursor}" of log "${log}" skips ${count} unread ${
+    const message = `A trim or retention has deleted ${count} ${
       count === 1 ? "record" : "records"
-    } that a trim or retention has deleted`;
+    } of "${log}" that the reader "${cursor}" had not read`;
     if (onWarning === undefined) {
       return emitWarning(message, "PROGLOG_LOST_RECORDS");
     }

@@ -177,7 +177,14 @@ function findOtherValue(fields: UncheckedFields, prefix: string): Bytes {
       expected: "a string or bytes (tombstone: true deletes the key)",
     });
   }
-  throw invalidBytesError(hasValue ? fields.value : fields, `${prefix}value`);
+  if (hasValue) throw invalidBytesError(fields.value, `${prefix}value`);
+  if (describeType(fields) !== "an object") {
+    throw invalidBytesError(fields, `${prefix}value`);
+  }
+  throw invalidArgumentError(`${prefix}value`, {
+    actual: "an object without it",
+    expected: 'a string or bytes, or the field "json" or "tombstone"',
+  });
 }
 
 /**

@@ -152,3 +152,18 @@ Deno.test("a subscription warns of deleted records that it has not read", () =>
     }
     assert.deepEqual(warnings, [3, 3]);
   }));
+
+Deno.test("a start at a time or at the tail is refused without its argument", () =>
+  withClient(async (client) => {
+    for (const start of ["time", "tail"]) {
+      for (const source of [client, client.topic("default")]) {
+        await assert.rejects(
+          async () => await source.records({ start }).next(),
+          {
+            code: "invalid_argument",
+            message: /Invalid (range\.)?offset/,
+          },
+        );
+      }
+    }
+  }));

@@ -18,8 +18,10 @@ export function offerLocalRead(cause: ProglogError): ProglogError {
 export function explainReadTimeout<E>(
   error: E,
   consistency: string,
+  { hasReachedCluster }: { readonly hasReachedCluster: boolean },
 ): E | ProglogError {
+  // If no node has ever responded, the address is the likelier cause.
   const isWaiting = isProglogError(error, "deadline_exceeded") &&
-    consistency !== "local";
+    consistency !== "local" && hasReachedCluster;
   return isWaiting ? offerLocalRead(error) : error;
 }

@@ -417,7 +417,7 @@ function explainTimeout(
       },
     )
     : error;
-  return explainReadTimeout(explained, consistency);
+  return explainReadTimeout(explained, consistency, pool);
 }
 
 function laggingError({ offset }: ConsumerProgress): ProglogError {

@@ -307,6 +307,7 @@ class Fetcher {
         const failure = explainReadTimeout(
           asProglogError(error),
           request.consistency,
+          this.#deps.pool,
         );
         const mayBeOlderFollower = this.#kind === "read" &&
           failure.details["kind"] === "older_agent";

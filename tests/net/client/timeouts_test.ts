@@ -250,6 +250,18 @@ Deno.test("the time limit for connecting grows while every agent is silent", asy
   assert.deepEqual(factors, [1, 2, 4]);
 });
 
+/** Connects to an agent that lists the servers, and lets every other call wait. */
+function onlyListsServers(cluster: MemoryCluster): Promise<PooledConnection> {
+  const methods = new Map(
+    Array.from(cluster.node("a").methods, ([path, handler]) => [
+      path,
+      path.endsWith("/GetServers") ? handler : handlerThatHangs(handler.kind),
+    ]),
+  );
+  const { client } = makeGrpcPair({ methods, world: cluster.time });
+  return Promise.resolve({ client, close: () => undefined });
+}
+
 const DEFAULT_READS = {
   "records()": (client) => client.records().next(),
   "get()": (client) => client.get("key"),
@@ -259,8 +271,10 @@ const DEFAULT_READS = {
 
 for (const [name, read] of Object.entries(DEFAULT_READS)) {
   Deno.test(`${name} fails without a leader, and names the local read`, async () => {
-    const dial = (cluster) => Promise.resolve(pausedConnection(cluster));
-    const { failure } = await measureCall(dial, read, 1_000);
+    const { failure } = await measureCall(onlyListsServers, read, 1_000);
     assert.match(failure!.message, /consistency "local"/);
+    const dial = (cluster) => Promise.resolve(pausedConnection(cluster));
+    const { failure: unreached } = await measureCall(dial, read, 1_000);
+    assert.doesNotMatch(unreached!.message, /consistency/);
   });
 }

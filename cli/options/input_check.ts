@@ -51,6 +51,7 @@ const TARGET_OPTIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ["cluster-id", ["addr", "context"]],
   ["log", ["topic"]],
   ["topic", ["log"]],
+  ["cursor", ["group"]],
 ]);
 
 /** The check of one command line. Create it before the program parses `args`. */
@@ -223,7 +224,7 @@ function findUnreadVariables(
 function findEmptyTargets(command: AnyCommand, variables: Variables): string[] {
   if (!isClientCommand(command)) return [];
   return command.options.filter((option) =>
-    TARGET_OPTIONS.has(option.name()) && !isCommandLineOnly(option) &&
+    TARGET_OPTIONS.has(option.name()) &&
     variables[environmentVariableName(option)] === "" &&
     !isChosen(command, option.name())
   ).map((option) =>

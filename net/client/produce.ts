@@ -28,7 +28,11 @@ import {
   RECORD_OPTION_CHECKS,
   type RecordOptions,
 } from "./record_options.ts";
-import { type BatchInput, encodeBatchToKeep } from "./records.ts";
+import {
+  type BatchInput,
+  checkDefaultTarget,
+  encodeBatchToKeep,
+} from "./records.ts";
 import type { Transact, TransactionAppend } from "./transact.ts";
 import { type LeaderCall } from "./unary.ts";
 import { type TopicAccepted } from "./topic_writer.ts";
@@ -176,6 +180,7 @@ export async function produce(
     batch,
     createRecordTransform(options, clock),
   );
+  if ((topic ?? options.log) === undefined) checkDefaultTarget(batch);
   if (topic !== undefined && (expectNextOffset ?? offsetDeltas) === undefined) {
     if (encoded.count === 0) {
       throw invalidArgumentError("batch", {

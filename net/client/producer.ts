@@ -35,7 +35,12 @@ import {
   SUSPICION_THRESHOLD_MS,
 } from "./routing.ts";
 import { readSendOptions, type RecordOptions } from "./record_options.ts";
-import { type Appended, type BatchInput, encodeBatch } from "./records.ts";
+import {
+  type Appended,
+  type BatchInput,
+  checkDefaultTarget,
+  encodeBatch,
+} from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
 import type { Stamp, WriteFence } from "./write_fence.ts";
@@ -211,7 +216,9 @@ export class Producer {
   send(batch: BatchInput, _options?: RecordOptions): Promise<Appended> {
     try {
       const transform = readSendOptions(arguments, this.#options.clock);
-      return this.#send(encodeBatch(batch, transform).records);
+      const { records } = encodeBatch(batch, transform);
+      if (this.#options.log === "") checkDefaultTarget(batch);
+      return this.#send(records);
     } catch (error) {
       return Promise.reject(error);
     }

@@ -9,6 +9,7 @@ import {
   tryToBytes,
 } from "../../core/text/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { DEFAULT_LOG } from "../../core/names.ts";
 import { varintLength, writeVarint } from "../../core/bytes/bytes.ts";
 import { checkDueTime } from "../../core/log/record/job_headers.ts";
 import {
@@ -85,6 +86,22 @@ export function encodeBatchToKeep(
     count: validation.ok ? validation.count : count,
     isCombinable: validation.ok && validation.count > 0,
   };
+}
+
+/**
+ * Throws `invalid_argument` if a record names another topic in a call without a target.
+ * The field is accepted as the origin of a record that was read, and selects nothing.
+ * @internal
+ */
+export function checkDefaultTarget(input: BatchInput): void {
+  for (const record of Array.isArray(input) ? input : [input]) {
+    const topic: unknown = record?.topic ?? DEFAULT_LOG;
+    if (topic === DEFAULT_LOG) continue;
+    throw invalidArgumentError("topic", {
+      actual: "a field of the record",
+      expected: "an option of the call",
+    });
+  }
 }
 
 function decodeBatch(batch: EncodedRecords): NewRecord[] {

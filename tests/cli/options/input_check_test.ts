@@ -57,6 +57,8 @@ Deno.test("InputCheck refuses input that a command would not apply", async () =>
     ["produce a --key --json", /--key takes the flag --json/],
     ["produce a --log b --log default", /--log "b" conflicts with/],
     ["produce a", /PROGLOG_TOPIC has no effect/, { PROGLOG_TOPIC: "b" }],
+    ["produce a", /PROGLOG_TOPIC is empty/, { PROGLOG_TOPIC: "" }],
+    ["consume", /PROGLOG_CURSOR is empty/, { PROGLOG_CURSOR: "" }],
     ["produce a", /did you mean PROGLOG_DELAY\?/, { PROGLOG_DELAI: "1h" }],
     ["produce a:1 --key-separator :", /--key-separator has no effect/],
     ["produce a --as alice", /--as has no effect with --insecure/],

@@ -167,3 +167,14 @@ Deno.test("a start at a time or at the tail is refused without its argument", ()
       }
     }
   }));
+
+Deno.test("a record that names a topic does not go to the default one", () =>
+  withClient(async (client) => {
+    const record = { value: "a", topic: "dst", partition: 0, offset: 1 };
+    const refusal = { code: "invalid_argument", message: /option of the call/ };
+    await assert.rejects(client.produce([record]), refusal);
+    await using producer = client.producer();
+    await assert.rejects(async () => await producer.send(record), refusal);
+    const { offset } = await client.produce(record, { topic: "default" });
+    assert.equal(offset, 0);
+  }));

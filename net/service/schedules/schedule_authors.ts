@@ -44,7 +44,8 @@ export function listAuthorKeys(ref: ScheduleRef): LedgerKey[] {
 
 /**
  * Returns the error that keeps a schedule from adding jobs, or undefined if its author
- * may write to its topic. Without an author, nobody's access can permit that.
+ * may write to its topic. A schedule that was stored without an author keeps running,
+ * because no user exists whose loss of access could stop it.
  */
 export async function findRefusal(
   raftGroup: RaftGroup,
@@ -59,7 +60,7 @@ export async function findRefusal(
       `${reason}. To run the schedule as another user, declare it again`,
     );
   const author = await readAuthor(ledgers, schedule, signal);
-  if (author === "") return refuse("It has no author");
+  if (author === "") return undefined;
   const start = `Its author ${quoteName(author)}`;
   if (!await isSameUser(raftGroup, { ...schedule, author }, signal)) {
     return refuse(`${start} was deleted, and a new user has that name`);

@@ -38,7 +38,7 @@ export interface FileDescription {
   readonly kind: ErrorKind;
   /** Text to append after the path, such as " that signs certificates". */
   readonly suffix?: string;
-  /** What to do about a file that is too large. By default, the path is in doubt. */
+  /** The remedy for a file that is too large. By default, the path is in doubt. */
   readonly sizeRemedy?: string;
 }
 

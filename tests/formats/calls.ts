@@ -171,6 +171,9 @@ async function readStream(api: HttpApi, path: string) {
   }
 }
 
+/** The verbs of the commands that need `--yes`, which the archives have stored without it. */
+const CONFIRMED_VERBS = ["claim", "fork", "release", "delete"];
+
 /** Runs a command, and returns its output. It parses the output of `--json`. */
 async function runCommand(
   archive: Archive,
@@ -179,7 +182,10 @@ async function runCommand(
 ): Promise<unknown> {
   const address = isOffline ? [] : agent.address;
   const output = config === undefined
-    ? await archive.call(agent, command)
+    ? await archive.call(agent, [
+      ...command,
+      ...CONFIRMED_VERBS.includes(command[1]) ? ["--yes"] : [],
+    ])
     : await archive.runWithConfig(config, [...command, ...address]);
   return command.includes("--json") ? JSON.parse(output) : output;
 }

@@ -45,7 +45,7 @@ export class FakeRegistry implements AsyncDisposable {
   readonly #options: FakeRegistryOptions;
   #schemas: FakeSchema[] = [];
   readonly #deleted = new Set<FakeSchema>();
-  /** Undefined until the first association, as in a registry without that API. */
+  /** The associations. Undefined until the first one, as in a registry without that API. */
   #associations: { topic: string; role: string; subject: string }[] | undefined;
   #server: Deno.HttpServer<Deno.NetAddr> | undefined;
   #port = 0;

@@ -140,9 +140,13 @@ function createCommand(): AnyCommand {
           `user ${subject} already exists, and keeps its grants and credentials`,
         );
         await warnOfMissingRules(command, subject, rules);
-        if (created && tokenOut === undefined) {
+        if (created) {
+          const remedy =
+            `\`proglog users token create ${subject}\` creates one`;
           printNotice(
-            "no token was printed; unlike a redirection, --token-out keeps an existing file",
+            tokenOut === undefined
+              ? `no token was printed, so a redirection has emptied its file; use --token-out instead. ${remedy}`
+              : `no token was written to ${tokenOut}; ${remedy}`,
           );
         }
       }

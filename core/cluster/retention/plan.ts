@@ -42,7 +42,7 @@ export interface Plan {
   readonly cursorCount: number;
   /** The totals of the cursors that `cursors` omits, if there are any. */
   readonly unlisted?: Pick<AffectedCursor, "skipped" | "repeated">;
-  /** What the change acts on. A plan that has them can be confirmed (plan_scope.ts). */
+  /** The objects that the change acts on. A plan that has them can be confirmed (plan_scope.ts). */
   readonly targets?: PlanTargets;
   /** Whether the change also covers the records that arrive until it is made. */
   readonly isOpenEnded?: boolean;

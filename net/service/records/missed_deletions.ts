@@ -17,7 +17,7 @@
 import { ProglogError } from "../../../core/errors.ts";
 import type { ServedLog } from "../replica.ts";
 
-/** What a request says about the records that its reader has. */
+/** The fields of a request that describe the records which its reader has. */
 export interface ReaderHistory {
   /** The offset at which the read starts. */
   readonly offset: number;

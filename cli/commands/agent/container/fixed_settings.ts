@@ -15,7 +15,7 @@ import { GROUP_KEYS } from "../../../../net/service/kafka/consumer_groups/group_
 export interface FixedSetting {
   /** Reports whether the node already behaves as this value asks. */
   isMet(text: string): boolean;
-  /** What to do after removing the setting. */
+  /** The step that replaces the setting. */
   readonly remedy: string;
 }
 

@@ -1,5 +1,6 @@
 /** Tests how the client treats jobs and options that a leader skips or ignores. */
 import assert from "node:assert/strict";
+import { CallOrder } from "../../../net/client/call_order.ts";
 import { JobQueue } from "../../../net/client/job_queue.ts";
 import { Queues } from "../../../net/client/queues.ts";
 import { create } from "../../../net/rpc/protobuf.ts";
@@ -27,7 +28,8 @@ function createQueue(state, responses) {
       return () => {};
     },
   };
-  const deps = { client: { queues }, topic: "mail", scheduler };
+  const callOrder = new CallOrder();
+  const deps = { client: { queues }, topic: "mail", scheduler, callOrder };
   return { queue: new JobQueue(deps, {}, new Set()), queues, requests };
 }
 

@@ -198,7 +198,7 @@ async function encode(
 interface FoundEncoders {
   readonly encoder: Encoder | undefined;
   readonly name: string;
-  /** For the key of a tombstone, the encoders of the subject's other versions. */
+  /** The encoders of the subject's other versions, for the key of a tombstone. */
   readonly others: readonly Encoder[];
 }
 

@@ -97,7 +97,7 @@ export interface PartitionInfo {
 export interface NewTopic extends TopicSettings {
   /** The number of partitions, from 1 to 10,000. Defaults to 1. */
   readonly partitions?: WholeNumber;
-  /** The same as `partitions`. */
+  /** The number of partitions; another name for `partitions`. */
   readonly partitionCount?: WholeNumber;
 }
 

@@ -169,6 +169,7 @@ export type ErrorKind =
   | "tokens"
   | "tombstone_value"
   | "too_old"
+  | "upgrade_pending"
   | "topic_config"
   | "topic_name"
   | "topic_queues"

@@ -2,7 +2,7 @@
  * Formats the feature level of a cluster, which determines the oldest version
  * that can run it. A pin is a maximum level set by an operator.
  */
-import { formatPinSource } from "../../core/cluster/features/feature_levels.ts";
+import { formatPinSource } from "../../core/cluster/features/pin.ts";
 import type { FeatureLevel } from "../../net/client/mod.ts";
 
 /** Returns text such as "2 (needs 0.2.0 or later), pinned at 2". */

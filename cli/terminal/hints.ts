@@ -241,8 +241,6 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Restart these agents without the flag, its variable and its config key",
   feature_pin_range:
     "`proglog cluster feature-level` shows the level, and what each node supports",
-  feature_pinned:
-    "If you no longer need to roll back, remove the pin: run `proglog cluster feature-level unpin`, or restart the agents that have --feature-level-pin without it",
   feature_raise_declined:
     "Enter y to confirm, or run `proglog cluster feature-level raise` first",
   feature_unconfirmed:

@@ -36,7 +36,7 @@ export const SECTIONS: readonly SectionDefinition[] = [
       execute: ({ features }, { bytes }, entry) =>
         features.execute(bytes, entry),
     },
-    loss: { tolerated: "the next use of a feature raises the level again" },
+    loss: { tolerated: "the leader raises the level again" },
   },
   {
     tag: tags.ACCESS,

@@ -1,12 +1,11 @@
 /**
  * Bootstraps a new Raft group. Every initial member writes the same first
  * entry, a configuration that lists all of them, so that any of them can be
- * elected. If a single member bootstraps the group, the first entry may store
- * the creation time, and a second entry the initial feature level.
+ * elected. A second entry sets the feature level. If a single member bootstraps
+ * the group, the first entry may store the creation time.
  */
 import { encodeCommand } from "../cluster/command_codec.ts";
-import { FEATURES } from "../cluster/features/feature_levels.ts";
-import { createInitialLevelCommand } from "../cluster/features/feature_state.ts";
+import { createRaiseLevelCommand } from "../cluster/features/feature_state.ts";
 import { type Cold, isCold } from "../cold_read.ts";
 import { logIndex, term } from "../ids.ts";
 import {
@@ -45,20 +44,17 @@ export async function bootstrap(
     readonly recovered: Recovered;
     readonly loop: ReplicaLoop;
     readonly initialMembers: readonly BootstrapMember[];
-    readonly initialLevel: number | undefined;
     readonly createdMs: number | undefined;
   },
 ): Promise<BootstrapResult> {
-  const { recovered, loop, initialLevel = FEATURES.logs.level } = parts;
+  const { recovered, loop } = parts;
   const { createdMs: appendTimeMs = NO_CREATION_TIME_MS } = parts;
   const { hardState, entry } = makeBootstrap(parts.initialMembers);
   const currentTerm = await loop.call((raft) => {
     if (recovered.log.lastIndex > 0) return undefined;
     const firstEntry = { ...entry, appendTimeMs };
     writeFirstEntry(recovered, firstEntry);
-    if (initialLevel > FEATURES.logs.level) {
-      writeInitialLevel(recovered, { firstEntry, initialLevel });
-    }
+    writeLevel(recovered, firstEntry);
     loop.pauseRaft();
     return raft.status.term;
   });
@@ -105,17 +101,14 @@ function writeFirstEntry(
 }
 
 /**
- * Appends the initial feature level in the term of the first entry. No leader
+ * Appends the feature level in the term of the first entry. No leader
  * has that term, so no other entry can have the same index and term.
  */
-function writeInitialLevel(
-  { log, pendingEntries }: Recovered,
-  { firstEntry, initialLevel }: {
-    readonly firstEntry: FirstEntry;
-    readonly initialLevel: number;
-  },
+function writeLevel(
+  { log, pendingEntries, sections }: Recovered,
+  firstEntry: FirstEntry,
 ): void {
-  const command = createInitialLevelCommand(initialLevel);
+  const command = createRaiseLevelCommand(sections.features.supported);
   const meta = encodeCommand(command);
   const pendingEntry = createNoopEntry({
     kind: "control",

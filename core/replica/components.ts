@@ -29,10 +29,13 @@ import { SoleVoterReadiness } from "./sole_voter_readiness.ts";
 import { StorageReports } from "./health/storage_reports.ts";
 import { Checkpoints } from "./stored/checkpoints.ts";
 import type { Recovered } from "./stored/recover.ts";
+import { RestoreCommands } from "./proposals/restore_commands.ts";
 import { TaskCommands } from "./proposals/task_commands.ts";
 import { Passes } from "./tasks/passes.ts";
 import { TaskScheduler } from "./tasks/scheduler.ts";
 import { TransferBeforeStop } from "./transfer_before_stop.ts";
+import { LevelPin } from "./upgrade/level_pin.ts";
+import { LevelUpgrade } from "./upgrade/level_upgrade.ts";
 import type { Leadership, ReadConsistency, ReplicaOptions } from "./types.ts";
 
 /** The objects and callbacks from which the components are built. */
@@ -70,6 +73,9 @@ interface RequestLayer extends StorageLayer {
   readonly reader: ReplicaReader;
   readonly keyIndexer: KeyIndexer;
   readonly featureGate: FeatureGate;
+  readonly upgrade: LevelUpgrade;
+  readonly levelPin: LevelPin;
+  readonly restoreCommands: RestoreCommands;
   readonly commands: TaskCommands;
   readonly expiryClock: ExpiryClock;
 }
@@ -184,8 +190,15 @@ function addRequestLayer(
 ): RequestLayer {
   const { log, sections, pendingEntries, manifests } = recovered;
   const { space, installer, missing, newestManifest, storage, reports } = lower;
+  const upgrade: LevelUpgrade = new LevelUpgrade({
+    options,
+    sections,
+    loop,
+    execute: (command) => proposals.execute(command),
+  });
   const requests = new PendingRequests({
     options,
+    upgrade,
     sections,
     pendingEntries,
     leadership,
@@ -202,7 +215,7 @@ function addRequestLayer(
     pendingEntries,
     manifests,
   });
-  const featureGate = new FeatureGate({
+  const restoreCommands = new RestoreCommands({
     options,
     sections,
     pendingEntries,
@@ -216,7 +229,6 @@ function addRequestLayer(
     pendingEntries,
     leadership,
     proposals,
-    featureGate,
   });
   const expiryClock = new ExpiryClock({
     options,
@@ -255,7 +267,10 @@ function addRequestLayer(
     requests,
     reader,
     keyIndexer,
-    featureGate,
+    featureGate: new FeatureGate(),
+    upgrade,
+    levelPin: new LevelPin({ options, sections, proposals, loop }),
+    restoreCommands,
     commands,
     expiryClock,
   };
@@ -344,7 +359,7 @@ function addPackTaskLayer(
     loop,
     storage,
     reports,
-    featureGate: lower.featureGate,
+    proposals: lower.requests.proposals,
     commands: lower.commands,
     manifests,
     catchUp: (signal) => readBarrier("linearizable", signal),
@@ -436,13 +451,14 @@ function addRaftLayer(
     loop,
     space,
     repair: lower.repair,
+    upgrade: lower.upgrade,
     isClosed: () => fence.failure !== undefined,
   });
   const lossReport = new LossReport({
     options,
     sections: recovered.sections,
     loop,
-    featureGate: lower.featureGate,
+    proposals: requests.proposals,
   });
   return { ...lower, worker, transferBeforeStop, readiness, lossReport };
 }

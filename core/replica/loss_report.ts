@@ -11,8 +11,8 @@ import type { Sections } from "../cluster/sections.ts";
 import { ProglogError } from "../errors.ts";
 import { getMemberNames } from "../raft/configuration.ts";
 import { rejectedError } from "./errors.ts";
-import type { FeatureGate } from "./feature_gate.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
+import type { Proposals } from "./proposals/proposals.ts";
 import type { ReplicaOptions } from "./types.ts";
 
 /** The dependencies of `LossReport`. */
@@ -20,7 +20,7 @@ export interface LossReportParts {
   readonly options: Pick<ReplicaOptions, "clock" | "watcher">;
   readonly sections: Sections;
   readonly loop: ReplicaLoop;
-  readonly featureGate: Pick<FeatureGate, "execute">;
+  readonly proposals: Pick<Proposals, "execute">;
 }
 
 /** Proposes the commands that change the report of a possible loss. */
@@ -39,7 +39,7 @@ export class LossReport {
    * `Replica.execute`, and with `invalid_argument` unless it is the newest.
    */
   async dismiss(term: number): Promise<void> {
-    const { loop, featureGate } = this.#parts;
+    const { loop, proposals } = this.#parts;
     const newest = loop.raft.forcedElections.at(-1);
     if (newest?.term !== term) {
       throw new ProglogError(
@@ -47,7 +47,7 @@ export class LossReport {
         `Cannot dismiss the possible loss of term ${term}: it is not the newest forced election`,
       );
     }
-    const result = await featureGate.execute(createDismissalCommand(newest));
+    const result = await proposals.execute(createDismissalCommand(newest));
     if (result.ok) return;
     const message =
       `Cannot dismiss the possible loss: that needs a label of topic "default". ${result.message}`;
@@ -59,14 +59,14 @@ export class LossReport {
    * election. If that fails, the report treats every member as absent.
    */
   #recordDetails(): void {
-    const { options, sections, loop, featureGate } = this.#parts;
+    const { options, sections, loop, proposals } = this.#parts;
     const { term } = loop.leadership;
     if (term === this.#checkedTerm || !loop.isCurrentLeader) return;
     this.#checkedTerm = term;
     const { forcedElections, status } = loop.raft;
     const election = forcedElections.at(-1);
     if (election === undefined || status.forcedWithout === undefined) return;
-    featureGate.execute(createDetailsCommand(election, {
+    proposals.execute(createDetailsCommand(election, {
       timeMs: options.clock.wallMs(),
       absent: getMemberNames(status.configuration, status.forcedWithout),
       earlier: findPossibleLoss(sections.logs, forcedElections.slice(0, -1)),

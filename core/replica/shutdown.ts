@@ -59,6 +59,7 @@ export class Shutdown {
     this.#parts.retention.stop();
     await this.#parts.reclaimer.stop();
     this.#loop.stop();
+    this.#parts.upgrade.stop();
     this.#rejectAll(error, "the agent is stopping");
     this.#parts.missing.stop();
     if (!hasFailed) await this.#parts.passes.flush();
@@ -92,6 +93,7 @@ export class Shutdown {
     }
     const error = this.#fence.fail(replicaFailedError(cause));
     this.#loop.stop();
+    this.#parts.upgrade.stop();
     this.#parts.archive.cancel();
     this.#parts.packs.cancel();
     this.#rejectAll(

@@ -1,7 +1,7 @@
 /**
  * Waits for a sole voter to become ready at startup. Such a replica needs only
  * a few syncs to elect itself, and is ready once it is the leader and has
- * committed all existing entries.
+ * committed all existing entries, and a raise of the feature level if one is due.
  */
 import type { Log } from "../log/log.ts";
 import { voterIds } from "../raft/configuration.ts";
@@ -9,6 +9,7 @@ import type { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { DiskSpace } from "./disk_space.ts";
 import type { Repair } from "./repair/repair.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
+import type { LevelUpgrade } from "./upgrade/level_upgrade.ts";
 
 /** The dependencies of `SoleVoterReadiness`. */
 export interface SoleVoterReadinessParts {
@@ -17,6 +18,7 @@ export interface SoleVoterReadinessParts {
   readonly loop: ReplicaLoop;
   readonly space: DiskSpace;
   readonly repair: Repair;
+  readonly upgrade: Pick<LevelUpgrade, "isRaising">;
   /** Reports whether the replica has failed or is stopping. */
   readonly isClosed: () => boolean;
 }
@@ -67,11 +69,12 @@ export class SoleVoterReadiness {
    */
   readonly check = (): void => {
     if (this.#waiters.length === 0) return;
-    const { loop, space, repair, isClosed } = this.#parts;
+    const { loop, space, repair, upgrade, isClosed } = this.#parts;
     const { commitIndex, lastIndex } = loop.raft.status;
     if (loop.leadership.role === "leader") this.#readyIndex ??= lastIndex;
     else this.#readyIndex = undefined;
-    const isCommitted = commitIndex >= (this.#readyIndex ?? Infinity);
+    const isCommitted = commitIndex >= (this.#readyIndex ?? Infinity) &&
+      !upgrade.isRaising;
     const isStuck = isClosed() || space.fullError !== undefined ||
       repair.abstention === "always";
     if (!isCommitted && !isStuck && this.#isSoleVoter) return;

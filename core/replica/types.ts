@@ -1,8 +1,5 @@
 /** The types of a replica's dependencies, options and results. */
-import type {
-  Feature,
-  MemberSupport,
-} from "../cluster/features/feature_levels.ts";
+import type { LevelVersion } from "../cluster/features/feature_levels.ts";
 import type { SectionOptions } from "../cluster/sections.ts";
 import type { Clock, Disk, Random, Scheduler } from "../env.ts";
 import type { ProglogError } from "../errors.ts";
@@ -74,22 +71,24 @@ export interface ExpiredRecords {
   readonly by: "log" | "agent";
 }
 
-/**
- * The callbacks that the leader uses to enforce the cluster's feature level,
- * which determines the commands that may be used.
- */
-export interface FeatureGateOptions {
+/** The facts that a member has announced about itself. */
+export interface AnnouncedMember {
+  readonly supportedLevel: number;
+  /** The value of the member's --feature-level-pin, if it has that flag. */
+  readonly pinnedLevel: number | undefined;
+  readonly isDrained: boolean;
+  /** Whether the member has announced its shutdown, or refuses connections. */
+  readonly hasStopped: boolean;
+}
+
+/** The inputs and the observer of an upgrade of the feature level. */
+export interface UpgradeOptions {
   /** The value of this node's --feature-level-pin, if it has that flag. */
   readonly pinnedLevel?: number | undefined;
-  /** Reports whether the node lacks access control. A restore must not install access then. */
-  readonly isInsecure?: () => boolean;
-  /**
-   * Returns what gossip reports about a node, or undefined if the node is
-   * unknown.
-   */
-  getMemberSupport(id: NodeId): Omit<MemberSupport, "name"> | undefined;
+  /** Returns the last announcement of a member, if one has arrived. */
+  findMember(id: NodeId): AnnouncedMember | undefined;
   /** Called after this leader has raised the level. */
-  onRaised(feature: Feature): void;
+  onRaised(previousLevel: number, level: LevelVersion): void;
 }
 
 /**
@@ -161,11 +160,10 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
   readonly fsync: FsyncPolicy;
   readonly network: ReplicaNetwork;
   readonly watcher: ReplicaWatcher;
-  /**
-   * The source of the other members' feature levels. Without it they are
-   * unknown.
-   */
-  readonly featureGate?: FeatureGateOptions;
+  /** Without these options, only a sole member can raise the feature level. */
+  readonly upgrade?: UpgradeOptions;
+  /** Reports whether the node lacks access control. A restore must not install access then. */
+  readonly isInsecure?: () => boolean;
   readonly raft?: Partial<RaftConfig>;
   /**
    * Options for the background scan for damage. If omitted, the log is not
@@ -221,9 +219,8 @@ export type ChangeOutcome =
      * The reason for the failure. In addition to Raft's reasons:
      * - "lost": another leader's entry replaced it, so it did not take effect.
      * - "unknown": leadership was lost before it was committed.
-     * - "too_old": the new member does not support the feature level.
      */
-    readonly reason: ChangeRejection | "lost" | "unknown" | "too_old";
+    readonly reason: ChangeRejection | "lost" | "unknown";
   };
 
 /** Whether a leadership transfer was started. It may still fail later. */

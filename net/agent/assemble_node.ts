@@ -79,6 +79,7 @@ export function assembleNode<Rpc extends RpcServerPart>(
       onControlMessageDropped: () => host.events.countDroppedControlMessage(),
     }),
     members: () => gossip.members(),
+    hasStopped: (id) => cluster.hasStopped(id),
     onChange: () => {
       cluster.refresh();
       rpc.leaderChanged();
@@ -205,7 +206,7 @@ class DuplicateThrottle {
         const nowMs = this.#clock.monotonicMs();
         if (
           nowMs - (this.#lastDuplicateMs.get(key) ?? -Infinity) <
-            DUPLICATE_INTERVAL_MS
+          DUPLICATE_INTERVAL_MS
         ) {
           return false;
         }

@@ -281,7 +281,7 @@ function membershipOptions() {
     .addOption(
       valueOption(
         "--feature-level-pin <level>",
-        "keep the feature level from rising above this level, so that rollback stays possible; a new cluster starts at it",
+        "do not start if this release needs a feature level above this one; it replaces a stored pin",
         (text) => parseWholeNumber(text, { min: 1, max: SUPPORTED_LEVEL }),
       ),
     )

@@ -381,11 +381,6 @@ async function restoreAll(
       });
     }
     const status = await client.status();
-    if (isDryRun) {
-      previewLevelRaise(status, [
-        contents.sections.features.restoreRequirement,
-      ]);
-    }
     const nowMs = Date.now() + await measureClusterSkewMs(options);
     const risks = await forecastBackup(input, logs, { status, nowMs });
     const isPausable = (): boolean => canPauseRetention(status);

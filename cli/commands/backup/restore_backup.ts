@@ -9,8 +9,7 @@ import {
   batchRecordCount,
 } from "../../../core/cluster/backup/backup_codec.ts";
 import {
-  checkLevelIncrease,
-  type Feature,
+  type LevelVersion,
   SUPPORTED_LEVEL,
 } from "../../../core/cluster/features/feature_levels.ts";
 import type { RestoreState } from "../../../core/cluster/restore_state.ts";
@@ -64,7 +63,7 @@ export async function checkTarget(
       { details: { kind: "restore" } },
     );
   }
-  await checkLevel(client, sections.features.restoreRequirement);
+  await checkLevel(client, sections.features.current);
   return "unused";
 }
 
@@ -74,7 +73,7 @@ export async function checkTarget(
  */
 async function checkLevel(
   client: ProglogClient,
-  requirement: Feature,
+  requirement: LevelVersion,
 ): Promise<void> {
   const { featureLevel, version } = await client.status();
   if (featureLevel === undefined || featureLevel.level >= requirement.level) {
@@ -86,9 +85,6 @@ async function checkLevel(
       `Cannot restore the backup: it has feature level ${requirement.level}, and the target runs version ${version}; run version ${requirement.version} or later, or restore its topics with --topic`,
     );
   }
-  const pin = featureLevel.pinnedLevel || undefined;
-  const error = checkLevelIncrease(requirement, { pin, members: [] });
-  if (error !== undefined) throw error;
 }
 
 /** Reports whether the cluster has other access than the backup, which a restore keeps. */

@@ -1,14 +1,10 @@
 /**
- * Defines the feature levels and the rules for changing a cluster's level. A
- * level determines which commands a node must be able to apply. It is raised
- * when a feature is first used and never decreases. An operator can pin the
- * level, which sets an upper limit on it, with a command or with a flag of any
- * member. feature_state.ts stores the level, and core/replica/feature_gate.ts
- * enforces the rules on the leader.
+ * Defines the feature levels. A level names the commands that a node must be able to
+ * apply, and the rules by which it applies them. It never decreases. feature_state.ts
+ * stores it, and core/replica/upgrade raises it.
  */
 import { assert } from "../../assert.ts";
 import type { ErrorKind } from "../../error_kinds.ts";
-import { ProglogError } from "../../errors.ts";
 import type { SectionTag } from "../replicated_state.ts";
 import {
   ACCESS,
@@ -223,6 +219,9 @@ export const SUPPORTED_LEVEL: number = Math.max(
   ...Object.values(FEATURES).map(({ level }) => level),
 );
 
+/** The level of the previous release, with whose nodes this one can form a cluster. */
+export const PREVIOUS_RELEASE_LEVEL = 15;
+
 /** The values of `details.kind` with which `checkLevelIncrease` refuses a level. */
 export const LEVEL_ERROR_KINDS: readonly unknown[] = [
   "feature_pinned",
@@ -245,180 +244,6 @@ export function getLevelVersion(
   return { level, version: feature.version };
 }
 
-/** The feature level that a member supports, as known to the leader. */
-export interface MemberSupport {
-  readonly name: string;
-  /** The level that the member last announced; undefined if it is unknown. */
-  readonly supportedLevel: number | undefined;
-  /** The value of the member's --feature-level-pin, if it has that flag. */
-  readonly pinnedLevel?: number | undefined;
-  /**
-   * Whether the member is running, which means that its announced level is
-   * current.
-   */
-  readonly isUp: boolean;
-}
-
-/** The pin that the replicated state stores, and the members of a cluster. */
-export interface LevelLimits {
-  readonly pin: number | undefined;
-  readonly members: readonly MemberSupport[];
-}
-
-/** The upper limit that an operator has set on the level. */
-export interface Pin {
-  readonly level: number;
-  /** The sorted names of the members whose flag sets this level. */
-  readonly pinnedBy: readonly string[];
-}
-
-/** Returns the lowest of the stored pin and the members' flags, if there is any. */
-export function findPin({ pin, members }: LevelLimits): Pin | undefined {
-  const level = Math.min(
-    pin ?? Infinity,
-    ...members.map(({ pinnedLevel = Infinity }) => pinnedLevel),
-  );
-  if (level === Infinity) return undefined;
-  const pinnedBy = members.filter(({ pinnedLevel }) => pinnedLevel === level)
-    .map(({ name }) => name).sort();
-  return { level, pinnedBy };
-}
-
-/**
- * Returns the highest level that the given nodes support and their flags allow.
- * It is Infinity if nothing is known about them.
- */
-export function findCommonLevel(
-  nodes: readonly Pick<MemberSupport, "supportedLevel" | "pinnedLevel">[],
-): number {
-  return Math.min(
-    ...nodes.map(({ supportedLevel = Infinity, pinnedLevel = Infinity }) =>
-      Math.min(supportedLevel, pinnedLevel)
-    ),
-  );
-}
-
-/** Returns the words that follow "pinned at N" if flags set the pin, or "". */
-export function formatPinSource({ pinnedBy }: Pick<Pin, "pinnedBy">): string {
-  return pinnedBy.length === 0
-    ? ""
-    : ` by --feature-level-pin on ${pinnedBy.join(", ")}`;
-}
-
-/**
- * Returns an error if the level cannot be raised to that of `feature`, or
- * undefined if it can.
- */
-export function checkLevelIncrease(
-  feature: Feature,
-  limits: LevelLimits,
-): ProglogError | undefined {
-  const action = `Cannot use ${feature.name} (feature level ${feature.level})`;
-  return checkLimits(action, feature, limits);
-}
-
-/** Like `checkLevelIncrease`, for a level that an operator has requested. */
-export function checkRequestedLevel(
-  target: LevelVersion,
-  limits: LevelLimits,
-): ProglogError | undefined {
-  const action = `Cannot raise the feature level to ${target.level}`;
-  return checkLimits(action, target, limits);
-}
-
-function checkLimits(
-  action: string,
-  { level, version }: LevelVersion,
-  limits: LevelLimits,
-): ProglogError | undefined {
-  const { members } = limits;
-  const pin = findPin(limits);
-  if (pin !== undefined && pin.level < level) {
-    return new ProglogError(
-      "invalid_argument",
-      `${action}: the cluster is pinned at level ${pin.level}${
-        formatPinSource(pin)
-      }`,
-      { details: { kind: "feature_pinned" } },
-    );
-  }
-  const outdated = members.filter(({ supportedLevel = level }) =>
-    supportedLevel < level
-  );
-  if (outdated.length > 0) {
-    const verbForm = outdated.length === 1 ? "runs" : "run";
-    // The error is retryable, so a queue worker that starts during a rolling
-    // upgrade waits for the upgrade to complete.
-    return new ProglogError(
-      "unavailable",
-      `${action}: ${
-        joinNames(outdated)
-      } ${verbForm} a version before ${version}`,
-      { details: { kind: "feature_unsupported" }, outcome: "not_done" },
-    );
-  }
-  // Version 0.2.0 allowed creating the first queue while a member was down, so
-  // this is still allowed.
-  if (level <= FEATURES.queues.level) return undefined;
-  // Disks fill without packing, so a member's last announcement suffices for it.
-  const mayBeDown = level === FEATURES.packs.level;
-  const unconfirmed = members.filter(({ supportedLevel, isUp }) =>
-    supportedLevel === undefined || !(isUp || mayBeDown)
-  );
-  if (unconfirmed.length === 0) return undefined;
-  const verbForm = unconfirmed.length === 1 ? "is" : "are";
-  return new ProglogError(
-    "unavailable",
-    `${action}: ${
-      joinNames(unconfirmed)
-    } ${verbForm} unreachable, and every node must confirm that it runs ${version} or later`,
-    { details: { kind: "feature_unconfirmed" }, outcome: "not_done" },
-  );
-}
-
-/**
- * Returns an error if the cluster cannot be pinned at level `pin`, or undefined
- * if it can.
- */
-export function checkPin(
-  pin: number,
-  { level, supportedLevel }: {
-    readonly level: number;
-    readonly supportedLevel: number;
-  },
-): ProglogError | undefined {
-  if (pin >= level && pin <= supportedLevel) return undefined;
-  const reason = pin < level
-    ? `the cluster is already at level ${level}, and the level never falls`
-    : `the leader's version supports levels up to ${supportedLevel}`;
-  return new ProglogError(
-    "invalid_argument",
-    `Cannot pin the feature level at ${pin}: ${reason}`,
-    { details: { kind: "feature_pin_range" } },
-  );
-}
-
-/**
- * Returns an error if the flags of `members` would keep the level pinned without
- * the stored pin, or undefined if they would not.
- */
-export function checkUnpin(
-  members: readonly MemberSupport[],
-): ProglogError | undefined {
-  const pinning = members.filter(({ pinnedLevel }) =>
-    pinnedLevel !== undefined
-  );
-  if (pinning.length === 0) return undefined;
-  const verbForm = pinning.length === 1 ? "runs" : "run";
-  return new ProglogError(
-    "invalid_argument",
-    `Cannot unpin the feature level: ${
-      joinNames(pinning)
-    } ${verbForm} with --feature-level-pin`,
-    { details: { kind: "feature_pin_flag" } },
-  );
-}
-
 /**
  * Returns the explanation of why a node is too old, worded to follow the node's
  * name in a message.
@@ -428,8 +253,4 @@ export function describeUnsupportedLevel(
   { level, version }: LevelVersion,
 ): string {
   return `is too old: it supports feature level ${supportedLevel}, and the cluster is at level ${level}, which needs version ${version} or later`;
-}
-
-function joinNames(members: readonly MemberSupport[]): string {
-  return members.map(({ name }) => name).sort().join(", ");
 }

@@ -10,11 +10,6 @@
  *   higher        versions stop when they encounter it.
  *   the pin       A label on the default log.
  *
- * A new cluster stores the level that it starts with as "new:N" in the label of
- * level 2, which earlier versions preserve and ignore. The leader raises the
- * level to N when the cluster is first used. Until then every version can read
- * the data, so a pin or an older node can still lower N.
- *
  * The layout and the label names are permanent.
  */
 import { ByteReader } from "../../bytes/byte_codec.ts";
@@ -28,11 +23,11 @@ import {
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { DEFAULT_LOG_ID, NO_LOG } from "../../ids.ts";
 import {
-  type Feature,
   FEATURES,
   getLevelVersion,
   type LevelVersion,
   parseLevel,
+  SUPPORTED_LEVEL,
 } from "./feature_levels.ts";
 import { encodeLogCommand } from "../logs/log_commands.ts";
 import type { Logs, LogState } from "../logs/logs.ts";
@@ -43,7 +38,6 @@ import type {
   CommandResult,
   CommittedEntry,
   ReplicatedState,
-  SectionTag,
 } from "../replicated_state.ts";
 import { INTERNAL_LABELS, LOG_SETTINGS } from "../logs/setting_table.ts";
 import { FEATURE_LEVEL, LOGS, QUEUES } from "../section_tags.ts";
@@ -53,26 +47,33 @@ const LEVEL: Layout<LevelVersion> = struct({ level: varint, version: text });
 
 const LEVEL_LABEL = LOG_SETTINGS.featureLevel.label;
 const PIN_LABEL = LOG_SETTINGS.featureLevelPin.label;
-const INITIAL_LEVEL_PREFIX = "new:";
 const QUEUES_LEVEL_LABEL_VALUE = `${FEATURES.queues.level}`;
 
 /** The feature level and the pin of a group, as of the last applied entry. */
 export class FeatureState implements ReplicatedState {
-  /** The highest level that this node can apply. */
-  readonly supportedLevel: number;
-  readonly #features: readonly Feature[];
+  /** The level at which this release writes, and the highest that it can apply. */
+  readonly supported: LevelVersion;
   readonly #logs: Logs;
   readonly #queues: Queues;
   #storedLevel: LevelVersion | undefined;
 
   constructor(
     { logs, queues }: { readonly logs: Logs; readonly queues: Queues },
-    features: readonly Feature[] = Object.values(FEATURES),
+    supported: LevelVersion = getLevelVersion(SUPPORTED_LEVEL),
   ) {
     this.#logs = logs;
     this.#queues = queues;
-    this.#features = features;
-    this.supportedLevel = Math.max(...features.map(({ level }) => level));
+    this.supported = supported;
+  }
+
+  /** The number of the level `supported`. */
+  get supportedLevel(): number {
+    return this.supported.level;
+  }
+
+  /** Whether the cluster has reached the level of this release. */
+  get isCurrent(): boolean {
+    return this.#storedLevel?.level === this.supported.level;
   }
 
   /** The level of the cluster, and the oldest version that can run in it. */
@@ -95,43 +96,6 @@ export class FeatureState implements ReplicatedState {
    */
   get pin(): number | undefined {
     return parseLevel(this.#getLabel(PIN_LABEL));
-  }
-
-  /**
-   * The level that a new cluster takes when it is first used, or undefined if
-   * the cluster is no longer new.
-   */
-  get initialLevel(): number | undefined {
-    const value = this.#getLabel(LEVEL_LABEL);
-    return value?.startsWith(INITIAL_LEVEL_PREFIX)
-      ? parseLevel(value.slice(INITIAL_LEVEL_PREFIX.length))
-      : undefined;
-  }
-
-  /**
-   * Whether the cluster is at level 2 but the label that records this is
-   * missing.
-   */
-  get lacksLevelLabel(): boolean {
-    return this.#queues.isUsed && this.#storedLevel === undefined &&
-      this.#getLabel(LEVEL_LABEL) !== QUEUES_LEVEL_LABEL_VALUE;
-  }
-
-  /**
-   * The feature that a cluster must support to restore a backup of this state.
-   */
-  get restoreRequirement(): Feature {
-    return { ...this.current, name: "this backup" };
-  }
-
-  /** Returns a supported level with the first version that supports it. */
-  getLevelVersion(level: number): LevelVersion {
-    return getLevelVersion(level, this.#features);
-  }
-
-  /** Returns the feature that added a section, if any. */
-  findFeature(section: SectionTag): Feature | undefined {
-    return this.#features.find((feature) => feature.section === section);
   }
 
   /**
@@ -222,20 +186,6 @@ export function createRaiseLevelCommand(target: LevelVersion): Command {
     return { section: QUEUES, bytes };
   }
   return { section: FEATURE_LEVEL, bytes: encodeLevel(target) };
-}
-
-/** Returns the command that adds the label for level 2. */
-export function createLevelLabelCommand(): Command {
-  return createLabelCommand(LEVEL_LABEL, QUEUES_LEVEL_LABEL_VALUE);
-}
-
-/**
- * Returns the command that sets the initial level of a new cluster, or removes
- * it if `level` is undefined.
- */
-export function createInitialLevelCommand(level: number | undefined): Command {
-  const value = level === undefined ? "" : `${INITIAL_LEVEL_PREFIX}${level}`;
-  return createLabelCommand(LEVEL_LABEL, value);
 }
 
 /** Returns the command that sets the pin, or removes it if `pin` is undefined. */

@@ -10,7 +10,6 @@ import {
   sourceKey,
 } from "../../archive/owner_objects.ts";
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";
-import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import { generateClusterId } from "../../cluster/node_identity.ts";
 import {
   encodeStorageCommand,
@@ -26,7 +25,7 @@ import {
   isStoreFull,
 } from "../../object_store.ts";
 import { notLeaderError, rejectedError, stoppingError } from "../errors.ts";
-import type { FeatureGate } from "../feature_gate.ts";
+import type { Proposals } from "../proposals/proposals.ts";
 import type { ManifestStore } from "../pack_store/manifest_store.ts";
 import type { StorageReports } from "../health/storage_reports.ts";
 import type { TaskCommands } from "../proposals/task_commands.ts";
@@ -44,7 +43,7 @@ export interface OwnershipParts extends ArchiveTermParts {
   readonly log: Log;
   readonly manifests: Pick<ManifestStore, "stored">;
   readonly reports: StorageReports;
-  readonly featureGate: FeatureGate;
+  readonly proposals: Pick<Proposals, "execute">;
   readonly commands: TaskCommands;
   /** Resolves when this node has applied every entry that was committed before. */
   readonly catchUp: (signal: AbortSignal) => Promise<void>;
@@ -210,8 +209,7 @@ export class Ownership {
 
   /** Makes an address that of the cluster's archive. It runs on the leader. */
   async enable(address: ArchiveAddress): Promise<void> {
-    const { options: { packs }, sections, storage, featureGate } = this.#parts;
-    await featureGate.require(FEATURES.packs);
+    const { options: { packs }, sections, storage } = this.#parts;
     const { archive } = sections.storage;
     // At the same address, the mark would make an unmounted share look like the archive.
     if (
@@ -263,7 +261,7 @@ export class Ownership {
    * packs move in the background, and are held until they have. It runs on the leader.
    */
   async fork(): Promise<ForkResult> {
-    const { options: { packs, random, clock }, featureGate } = this.#parts;
+    const { options: { packs, random, clock }, proposals } = this.#parts;
     const { term, claim } = this.#requireTerm();
     const confirmed = claim.check().then(() => claim.confirm());
     const denial = await confirmed.then(() => undefined, (error) => {
@@ -274,11 +272,10 @@ export class Ownership {
     if (denial === undefined) {
       return { prefix: term.prefix, previousPrefix: undefined };
     }
-    await featureGate.require(FEATURES.archiveFork);
     // The fork gives up the other history, in which producers may have written.
     const { transactions } = this.#parts.sections;
     if (denial === "archive_foreign" && transactions.isInUse) {
-      await proposeFence(featureGate);
+      await proposeFence(proposals);
     }
     const prefix = generateClusterId(random, clock.wallMs());
     await createPrefix(term.store, prefix);
@@ -369,7 +366,7 @@ export class Ownership {
   }
 
   async #execute(command: StorageCommand): Promise<void> {
-    const result = await this.#parts.featureGate.execute(
+    const result = await this.#parts.proposals.execute(
       encodeStorageCommand(command),
     );
     if (!result.ok) throw rejectedError(result);

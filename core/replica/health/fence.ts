@@ -11,10 +11,11 @@ import type { ReplicaNetwork } from "../types.ts";
 /**
  * The reason why a replica is fenced. With "copied", another process is running
  * under this node ID. With "older_cluster", this node bootstrapped a new
- * cluster although an older cluster counts it as a member.
+ * cluster although an older cluster counts it as a member. With "older_release",
+ * a member runs a release with which this one cannot form a cluster.
  */
 export interface FenceReason {
-  readonly kind: "copied" | "older_cluster";
+  readonly kind: "copied" | "older_cluster" | "older_release";
   /**
    * A description that names both parties, as a sentence without a final
    * period.

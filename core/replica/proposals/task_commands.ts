@@ -11,7 +11,6 @@ import type { Command, CommandResult } from "../../cluster/replicated_state.ts";
 import { ProglogError, withOutcome } from "../../errors.ts";
 import type { Term } from "../../ids.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
-import type { FeatureGate } from "../feature_gate.ts";
 import type { Proposals } from "./proposals.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { Leadership, ReplicaOptions } from "../types.ts";
@@ -24,8 +23,7 @@ const EXTENSIONS_MAX = 60;
 /** The dependencies of `TaskCommands`. */
 export interface TaskCommandsParts {
   readonly options: Pick<ReplicaOptions, "scheduler" | "raft" | "watcher">;
-  readonly featureGate: Pick<FeatureGate, "execute" | "require">;
-  readonly proposals: Pick<Proposals, "nextEntry">;
+  readonly proposals: Pick<Proposals, "nextEntry" | "execute">;
   readonly pendingEntries: Pick<PendingEntries, "applied" | "lastIndex">;
   readonly leadership: Readonly<Leadership>;
 }
@@ -45,16 +43,16 @@ export class TaskCommands {
   }
 
   /**
-   * Executes a command like `FeatureGate.execute`. Rejects with an unknown outcome
+   * Executes a command like `Replica.execute`. Rejects with an unknown outcome
    * after the deadline, and with "not_done" while another command is overdue.
    */
   execute(command: Command): Promise<CommandResult> {
-    return this.#submit(() => this.#parts.featureGate.execute(command));
+    return this.#submit(() => this.#parts.proposals.execute(command));
   }
 
-  /** Raises the feature level like `FeatureGate.require`. Rejects like `execute`. */
-  require(feature: Feature): Promise<void> {
-    return this.#submit(() => this.#parts.featureGate.require(feature));
+  /** Does nothing, until its callers are gone. */
+  require(_: Feature): Promise<void> {
+    return Promise.resolve();
   }
 
   /** Throws `unavailable` while a command is overdue. */

@@ -12,6 +12,7 @@
 import { assert, failAssertion } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type {
+  Command,
   CommandResult,
   SectionTag,
 } from "../../cluster/replicated_state.ts";
@@ -143,6 +144,15 @@ export class PendingEntries {
   /** Reports whether an unapplied entry has a command for a section. */
   hasCommand(section: SectionTag): boolean {
     return this.#tail.some((entry) => entry?.command?.section === section);
+  }
+
+  /** Returns the last unapplied command that satisfies a predicate, if any. */
+  findLastCommand(
+    predicate: (command: Command) => boolean,
+  ): Command | undefined {
+    return this.#tail.findLast((entry) =>
+      entry?.command !== undefined && predicate(entry.command)
+    )?.command;
   }
 
   /** Returns the offset to assign to the next record of a log. */

@@ -70,9 +70,13 @@ export interface Recovered {
 
 /**
  * Opens or creates a replica's files and recovers its state. Rejects with
- * `corrupt`, `locked`, `invalid_argument`, `disk_full` or `disk_failed`.
+ * `corrupt`, `locked`, `invalid_argument`, `disk_full` or `disk_failed`, and with
+ * the error of `check`, which sees the replayed state before the manifests are opened.
  */
-export async function recover(options: ReplicaOptions): Promise<Recovered> {
+export async function recover(
+  options: ReplicaOptions,
+  check?: (replayed: Pick<Recovered, "sections" | "pendingEntries">) => void,
+): Promise<Recovered> {
   const { disk, directory, fsync } = options;
   await makeDirectoryDurably(disk, directory);
   const found = StateFile.read(disk, directory);
@@ -100,6 +104,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
     const base = await openBase(options, log);
     if (log.lastIndex === 0) throwIfLogRequired(options);
     const replayed = replayLog(options, { log, base, stored });
+    check?.(replayed);
     const manifests = await ManifestStore.open(
       { disk, directory, sections: replayed.sections },
       base.lastIncluded.index,
@@ -297,17 +302,21 @@ function replayLog(
   };
   // This node may hold the only copy of an uncommitted entry, so it must know
   // of damaged records there before it campaigns.
-  readEntries(log, { from, verifyFrom: logIndex(commitHint + 1) }, {
-    onEntry: (entry) => {
-      pendingEntries.append(toPendingEntry(entry));
-      commitTo(entry.index);
+  readEntries(
+    log,
+    { from, verifyFrom: logIndex(commitHint + 1) },
+    {
+      onEntry: (entry) => {
+        pendingEntries.append(toPendingEntry(entry));
+        commitTo(entry.index);
+      },
+      onDamage: (range) => {
+        unreplayed.push(range);
+        pendingEntries.appendDamaged(range, log.findEndOffsets(range));
+        commitTo(range.lastIndex);
+      },
     },
-    onDamage: (range) => {
-      unreplayed.push(range);
-      pendingEntries.appendDamaged(range, log.findEndOffsets(range));
-      commitTo(range.lastIndex);
-    },
-  });
+  );
   return { pendingEntries, sections, unreplayed, replayedFrom };
 }
 

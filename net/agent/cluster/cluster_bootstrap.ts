@@ -3,7 +3,6 @@
  * node waits, it stores and advertises the initial voters that it agrees to, and
  * logs the reason for waiting.
  */
-import { findCommonLevel } from "../../../core/cluster/features/feature_levels.ts";
 import { deriveClusterId } from "../../../core/cluster/node_identity.ts";
 import { replaceFileDurably } from "../../../core/disk/directories.ts";
 import type { Disk } from "../../../core/env.ts";
@@ -121,8 +120,7 @@ export class ClusterBootstrap {
     this.#state = "in_progress";
     const members = this.#toRaftMembers(decision.voters);
     const createdMs = Math.floor(this.#options.host.clock.wallMs());
-    const level = this.#chooseInitialLevel();
-    const outcome = await replica.bootstrap(members, level, createdMs);
+    const outcome = await replica.bootstrap(members, createdMs);
     this.#state = outcome.ok ? "done" : "waiting";
     if (!outcome.ok) return undefined;
     this.#waitReason = undefined;
@@ -210,15 +208,6 @@ export class ClusterBootstrap {
       unresponsiveSeedCount: gossip().unresponsiveSeedCount,
       reachability: isLoopbackOnly ? "machine" : "network",
     };
-  }
-
-  /**
-   * Returns the highest feature level that all live nodes allow. They include
-   * this node, and founders of version 0.1.0, which are not initial voters.
-   */
-  #chooseInitialLevel(): number {
-    const nodes = toNodeViews(this.#options.gossip().members());
-    return findCommonLevel(nodes.filter(({ status }) => status === "alive"));
   }
 
   #toRaftMembers(ids: readonly string[]) {

@@ -52,13 +52,13 @@ const GROUP_METRICS: readonly MetricDefinition<Replica>[] = [
     name: "proglog_server_feature_level",
     help: "Feature level of the cluster.",
     type: "gauge",
-    read: ({ featureGate }) => featureGate.status.level,
+    read: ({ levelPin }) => levelPin.status.level,
   },
   {
     name: "proglog_server_feature_level_pinned",
     help: "Level at which the cluster is pinned; 0 if it is not.",
     type: "gauge",
-    read: ({ featureGate }) => featureGate.status.pin?.level ?? 0,
+    read: ({ levelPin }) => levelPin.status.pin?.level ?? 0,
   },
   {
     name: "proglog_server_term",

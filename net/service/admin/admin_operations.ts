@@ -5,6 +5,7 @@
  */
 import { throwIfRejected } from "../../../core/cluster/retention/plan.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { notLeaderError } from "../../../core/replica/errors.ts";
 import * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import {
@@ -15,6 +16,7 @@ import {
 } from "../requests/dispatcher.ts";
 import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
+import type { GroupReplica } from "../replica.ts";
 import type { Call } from "../types.ts";
 import {
   adminOperation,
@@ -132,7 +134,7 @@ function featureLevelOperations(
         _,
         { level }: Plain<api.PinFeatureLevelRequest>,
       ) => {
-        await replica.featureGate.pin(level);
+        await replica.levelPin.pin(level);
         return { featureLevel: featureLevelReport(replica) };
       },
     }),
@@ -140,7 +142,7 @@ function featureLevelOperations(
       ...spec,
       method: api.Admin.method.unpinFeatureLevel,
       execute: async ({ replica }) => {
-        await replica.featureGate.unpin();
+        await replica.levelPin.unpin();
         return { featureLevel: featureLevelReport(replica) };
       },
     }),
@@ -148,21 +150,34 @@ function featureLevelOperations(
       ...spec,
       method: api.Admin.method.raiseFeatureLevel,
       isAudited: unlessDryRun,
-      execute: async (
+      execute: (
         { replica },
         _,
-        request: Plain<api.RaiseFeatureLevelRequest>,
-      ) => {
-        const previousLevel = replica.featureGate.status.level;
-        const { level, version } = await replica.featureGate.raise(request);
-        const report = featureLevelReport(replica);
-        return {
-          featureLevel: { ...report, level, minVersion: version },
-          previousLevel,
-        };
-      },
+        { level = 0 }: Plain<api.RaiseFeatureLevelRequest>,
+      ) => Promise.try(() => confirmLevel(replica, level)),
     }),
   };
+}
+
+/**
+ * Reports the level once the leader has raised it. Until then, it throws the retryable
+ * error that names the obstacle.
+ */
+function confirmLevel(
+  replica: GroupReplica,
+  requestedLevel: number,
+): Fields<api.RaiseFeatureLevelResponse> {
+  const { upgrade: { error }, features: { level, supportedLevel } } = replica;
+  if (!replica.isLeader) throw notLeaderError(undefined);
+  if (requestedLevel > supportedLevel) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot raise the feature level to ${requestedLevel}: the leader's release supports levels up to ${supportedLevel}`,
+      { details: { kind: "feature_pin_range" } },
+    );
+  }
+  if (error !== undefined) throw error;
+  return { featureLevel: featureLevelReport(replica), previousLevel: level };
 }
 
 /**

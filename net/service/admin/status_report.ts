@@ -76,15 +76,16 @@ async function credentialReport(
  * node supports.
  */
 export function featureLevelReport(
-  { features: { supportedLevel }, featureGate }: GroupReplica,
+  { features: { supportedLevel }, levelPin, upgrade }: GroupReplica,
 ): Fields<api.FeatureLevel> {
-  const { level, version, pin } = featureGate.status;
+  const { level, version, pin } = levelPin.status;
   return {
     level,
     minVersion: version,
     pinnedLevel: pin?.level ?? 0,
     pinnedBy: [...pin?.pinnedBy ?? []],
     supportedLevel,
+    upgradeObstacle: upgrade.obstacle ?? "",
   };
 }
 

@@ -4,6 +4,7 @@
  */
 import { ProglogError } from "../../core/errors.ts";
 import { Sections } from "../../core/cluster/sections.ts";
+import { FeatureGate } from "../../core/replica/feature_gate.ts";
 import { BackupLeases } from "../../core/replica/health/backup_leases.ts";
 import { KeyWatches } from "../../core/replica/proposals/key_watches.ts";
 import type { GroupReplica } from "../../net/service/replica.ts";
@@ -60,6 +61,7 @@ export function fakeCluster(
  */
 export function fakeGroup(): GroupReplica {
   const sections = new Sections({});
+  sections.features.raiseTo(sections.features.supported);
   const { logs, cursors, queues, restored } = sections;
   const reject = () =>
     Promise.reject(
@@ -88,19 +90,17 @@ export function fakeGroup(): GroupReplica {
     atomicWrites: sections.atomicWrites,
     idempotencyKeys: sections.idempotencyKeys,
     producers: sections.producers,
-    tables: new TableGate({ sections, featureGate: { require: reject } }),
+    tables: new TableGate({ sections, featureGate: new FeatureGate() }),
     restored,
     restoredLogs: { check: () => Promise.resolve() },
     backupLeases: new BackupLeases({ monotonicMs: () => 0 }, () => undefined),
     features: sections.features,
-    featureGate: {
+    featureGate: new FeatureGate(),
+    upgrade: { error: undefined, obstacle: undefined },
+    levelPin: {
       status: { ...sections.features.current, pin: undefined },
-      planRaise: () => undefined,
-      require: reject,
-      raise: reject,
       pin: reject,
       unpin: reject,
-      allows: ({ level }) => level <= sections.features.level,
     },
     expiryClock: { nowMs: () => 0 },
     capture: { take: reject },

@@ -74,7 +74,7 @@ export function findProblems(
       remedy: CLOCK_REMEDY,
     })),
     ...checkPossibleLoss(snapshot),
-    ...checkPin(snapshot),
+    ...checkUpgrade(snapshot),
     ...nodes.flatMap((node) => {
       const cause = checkOtherCluster(node) ?? checkVersion(node, snapshot);
       if (cause !== undefined) return [cause];
@@ -206,29 +206,16 @@ function getQuorumRemedy(snapshot: ClusterSnapshot): string {
     }, or repair the network: a node with an empty data directory can vote only after the others have elected a leader. ${recovery}`;
 }
 
-/**
- * Reports a feature level above the maximum that the operator has pinned. The
- * flag may have been set too late, and a leader of version 0.2.0 ignores the pin.
- */
-function checkPin({ featureLevel }: ClusterSnapshot): Finding[] {
-  const { level = 0, pinnedLevel = 0, pinnedBy = [] } = featureLevel ?? {};
-  if (pinnedLevel === 0 || level <= pinnedLevel) return [];
-  if (pinnedBy.length > 0) {
-    return pinnedBy.map((node) => ({
-      severity: "care",
-      node,
-      problem:
-        `runs with --feature-level-pin ${pinnedLevel}, but the feature level is already ${level} and never falls`,
-      remedy: "Restart it without the flag",
-    }));
-  }
+/** Reports a leader that accepts no writes because an upgrade cannot end. */
+function checkUpgrade({ featureLevel, leader }: ClusterSnapshot): Finding[] {
+  if (!featureLevel?.upgradeObstacle) return [];
+  const { level, supportedLevel, upgradeObstacle } = featureLevel;
   return [{
-    severity: "care",
-    node: "",
+    severity: "down",
+    node: leader ?? "",
     problem:
-      `the feature level is ${level} despite the pin at ${pinnedLevel}: an older version ignored the pin`,
-    remedy:
-      "Run `proglog cluster feature-level pin` or `proglog cluster feature-level unpin`",
+      `accepts no writes until the feature level rises from ${level} to ${supportedLevel}: ${upgradeObstacle}`,
+    remedy: "`proglog cluster feature-level` shows the release of each node",
   }];
 }
 

@@ -193,6 +193,7 @@ Deno.test("hostile gossip packets do not crash, block or remove an agent", async
     });
     await t.step("the agent is still an alive member", async () => {
       const result = await victim.workspace.run([
+        "cluster",
         "members",
         "--json",
         ...victim.agent.address,

@@ -1,10 +1,10 @@
-/** Runs `proglog bench` for the benchmark scripts, and verifies its results. */
+/** Runs `proglog cluster bench` for the benchmark scripts, and verifies its results. */
 import assert from "node:assert/strict";
 import type { Workspace } from "../e2e/support/process.ts";
 import { parseLoad } from "./load_json.ts";
 import type { Totals } from "./verify.ts";
 
-/** The output of `proglog bench --json` for a workload that moves records. */
+/** The output of `proglog cluster bench --json` for a workload that moves records. */
 export interface Load {
   readonly records: number;
   readonly recordsPerSecond: number;
@@ -34,6 +34,7 @@ export async function runLoad(
 ): Promise<Load> {
   const run = async (...flags: string[]) => {
     const load = await runJson<Load>(workspace, [
+      "cluster",
       "bench",
       ...args,
       ...flags,
@@ -75,7 +76,7 @@ export async function describeLog(
 ): Promise<Totals> {
   const log = await runJson<Record<"nextOffset" | "sizeBytes", unknown>>(
     workspace,
-    ["logs", "describe", "default", ...connection],
+    ["topics", "describe", "default", "--partition", "0", ...connection],
   );
   return { records: Number(log.nextOffset), bytes: Number(log.sizeBytes) };
 }

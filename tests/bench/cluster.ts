@@ -153,7 +153,14 @@ async function benchFailover(cluster: Cluster): Promise<void> {
     const before = await describeLog(cluster.workspace, cluster.addresses);
     const running = runJson<Record<"gapMs" | "acknowledged", number>>(
       cluster.workspace,
-      ["bench", "failover", "--timeout", "20s", ...cluster.addresses],
+      [
+        "cluster",
+        "bench",
+        "failover",
+        "--timeout",
+        "20s",
+        ...cluster.addresses,
+      ],
     );
     await new Promise((resolve) => setTimeout(resolve, 1_500));
     await cluster.agent(leader).stop("SIGKILL");

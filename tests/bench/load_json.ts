@@ -1,7 +1,7 @@
-/** Reads the results of `proglog bench` for the benchmark scripts. */
+/** Reads the results of `proglog cluster bench` for the benchmark scripts. */
 
 /**
- * Parses the output of `proglog bench --json` and converts its keys to camel
+ * Parses the output of `proglog cluster bench --json` and converts its keys to camel
  * case.
  */
 export function parseLoad<T>(text: string): T {

@@ -1,6 +1,6 @@
 // deno-lint-ignore-file no-console
 /**
- * Benchmarks one node through `proglog bench` and the TypeScript client,
+ * Benchmarks one node through `proglog cluster bench` and the TypeScript client,
  * with one local agent, mutual TLS and synced writes.
  *
  * Usage: `deno task bench [NAME...]`, where the names are the keys of

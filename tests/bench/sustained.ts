@@ -79,7 +79,7 @@ async function measure({ workspace, report }: RowContext): Promise<void> {
     ],
   });
   await enableArchive(cluster, archive);
-  await runStorage(cluster, "set", "--archive-keep", "30s", "--yes");
+  await runStorage(cluster, "backup", "set", "--archive-keep", "30s", "--yes");
   await using client = connect(cluster);
   const logs = await createLogs(client);
   const signal = AbortSignal.timeout(seconds * 1_000);

@@ -1,5 +1,5 @@
 /**
- * Tests that `proglog explain` identifies the cause of a leader change on real
+ * Tests that `proglog doctor history` identifies the cause of a leader change on real
  * agents: a kill, a partition, a slow disk or a full disk.
  */
 import assert from "node:assert/strict";
@@ -97,13 +97,17 @@ async function checkExplanation(
   let output = "";
   try {
     await until("explain reports the cause", async () => {
-      output = await stage.cluster.run("explain");
+      output = await stage.cluster.run("doctor", "history");
       const after = output.slice(output.lastIndexOf(change));
       return output.includes(change) && expectedCause(leader).test(after);
     });
   } catch (cause) {
     assert.fail(
-      `${cause}\n${output}\n${await stage.cluster.run("explain", "--events")}`,
+      `${cause}\n${output}\n${await stage.cluster.run(
+        "doctor",
+        "history",
+        "--events",
+      )}`,
     );
   }
 }

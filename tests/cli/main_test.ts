@@ -53,7 +53,7 @@ Deno.test("VERSION equals the version in deno.json", () => {
 
 Deno.test("run() rejects --insecure with a remote address", async () => {
   const addr = ["--addr", "127.0.0.1:1,10.255.255.1:1"];
-  assert.equal(await run(["servers", "--insecure", ...addr]), 2);
+  assert.equal(await run(["cluster", "servers", "--insecure", ...addr]), 2);
 });
 
 Deno.test("run() starts an agent if the first argument is --config-file", async () => {

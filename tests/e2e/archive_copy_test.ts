@@ -15,9 +15,9 @@ Deno.test("a copy of a data directory stays out of the archive until an operator
     const archive = directoryArchive(workspace);
     const original = await Cluster.start(workspace, { count: 1 });
     await enableArchive(original, archive);
-    await runStorage(original, "set", "--backup-every", "100ms");
+    await runStorage(original, "backup", "set", "--backup-every", "100ms");
     await original.run("produce", "shared");
-    await runStorage(original, "pack");
+    await runStorage(original, "cluster", "pack");
     await original.agent("node-1").stop("SIGTERM");
     const startCopy = async (name: string) => {
       cpSync(original.dataDirectory("node-1"), workspace.path(name), {
@@ -31,19 +31,25 @@ Deno.test("a copy of a data directory stays out of the archive until an operator
       await copy.run("produce", name);
       await until("health fails", async () => {
         const { code, stdout } = await workspace.run([
-          "health",
+          "status",
+          "--check",
           ...copy.addresses,
         ]);
         return code !== 0 &&
           /copied or moved.*repair fork.*repair claim/.test(stdout);
       });
-      const { stdout } = await workspace.run(["explain", ...copy.addresses]);
+      const { stdout } = await workspace.run([
+        "doctor",
+        "history",
+        ...copy.addresses,
+      ]);
       assert.match(stdout, /stopped using the archive[^]*copied or moved/);
       return copy;
     };
     const readRestored = async (prefix: string) => {
       const directory = workspace.path(`restored-${prefix}`);
       const { code, stderr } = await workspace.run([
+        "backup",
         "restore",
         archive.url,
         "--cluster",
@@ -62,20 +68,29 @@ Deno.test("a copy of a data directory stays out of the archive until an operator
 
     const test = await startCopy("test");
     const { prefix, previous_prefix } = JSON.parse(
-      await runStorage(test, "fork", "--json"),
+      await runStorage(test, "repair", "fork", "--json"),
     );
     await untilBackedUp(test);
-    assert.match(await runStorage(test, "fork"), /nothing was changed/);
-    await test.run("health");
+    assert.match(
+      await runStorage(test, "repair", "fork"),
+      /nothing was changed/,
+    );
+    await test.run("status", "--check");
 
     const moved = await startCopy("moved");
-    assert.match(await runStorage(moved, "claim", "--dry-run"), /^would claim/);
-    assert.match(await runStorage(moved, "status"), /^backup +stopped; /m);
-    await runStorage(moved, "claim", "--yes");
-    await untilBackedUp(moved);
-    await moved.run("health");
     assert.match(
-      await runStorage(moved, "reset-backup", "--yes"),
+      await runStorage(moved, "repair", "claim", "--dry-run"),
+      /^would claim/,
+    );
+    assert.match(
+      await runStorage(moved, "backup", "status"),
+      /^backup +stopped; /m,
+    );
+    await runStorage(moved, "repair", "claim", "--yes");
+    await untilBackedUp(moved);
+    await moved.run("status", "--check");
+    assert.match(
+      await runStorage(moved, "repair", "reset-backup", "--yes"),
       /^deleted \d+ objects/,
     );
     await untilBackedUp(moved);
@@ -85,7 +100,12 @@ Deno.test("a copy of a data directory stays out of the archive until an operator
 
     const directory = workspace.path("moved");
     await moved.agent("node-1").stop("SIGTERM");
-    const { stdout } = await workspace.run(["recover", directory, "--dry-run"]);
+    const { stdout } = await workspace.run([
+      "repair",
+      "recover",
+      directory,
+      "--dry-run",
+    ]);
     assert.ok(
       stdout.includes(
         `proglog backup restore ${archive.url} --cluster ${previous_prefix} --dry-run`,

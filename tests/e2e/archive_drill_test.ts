@@ -26,15 +26,17 @@ testWith(
       const env = () => archive.env;
       const production = await Cluster.start(workspace, { env });
       await enableArchive(production, archive);
-      await runStorage(production, "set", "--backup-every", "200ms");
+      await runStorage(production, "backup", "set", "--backup-every", "200ms");
       const logs = { orders: "", people: "" };
       const produce = async (
         cluster: Cluster,
         log: keyof typeof logs,
         tag: string,
       ) => {
-        const stdin = Array.from({ length: 500 }, (_, n) =>
-          `${log}-${tag}-${n}\n`).join("");
+        const stdin = Array.from(
+          { length: 500 },
+          (_, n) => `${log}-${tag}-${n}\n`,
+        ).join("");
         const { code, stderr } = await workspace.run([
           "produce",
           "--log",
@@ -47,12 +49,12 @@ testWith(
       for (const tag of ["packed", "recent"]) {
         for (const log of ["orders", "people"] as const) {
           if (tag === "packed") {
-            await production.run("logs", "create", log);
+            await production.run("topics", "create", log);
           }
           logs[log] += await produce(production, log, tag);
         }
         if (tag === "packed") {
-          await runStorage(production, "pack");
+          await runStorage(production, "cluster", "pack");
         }
       }
       await untilRestorableWithPacks(production, bucket);
@@ -67,6 +69,7 @@ testWith(
         const directory = workspace.path(name);
         const { code, stderr } = await workspace.run(
           [
+            "backup",
             "restore",
             source,
             ...archive.flags,
@@ -80,8 +83,7 @@ testWith(
         const cluster = await Cluster.prepare(workspace, {
           count: 1,
           env,
-          dataDirectory: () =>
-            directory,
+          dataDirectory: () => directory,
         });
         await cluster.launch("node-1");
         return cluster;
@@ -96,14 +98,22 @@ testWith(
       const staging = await restore("staging", []);
 
       // Each cluster erases a log that another one keeps.
-      const erased = [[production, "people"], [drill, "orders"], [
-        staging,
-        "orders",
-      ]] as const;
+      const erased = [
+        [production, "people"],
+        [drill, "orders"],
+        [staging, "orders"],
+      ] as const;
       for (const [cluster, log] of erased) {
-        await runStorage(cluster, "set", "--archive-keep", "0", "--yes");
-        await cluster.run("logs", "delete", log, "--yes");
-        await runStorage(cluster, "pack");
+        await runStorage(
+          cluster,
+          "backup",
+          "set",
+          "--archive-keep",
+          "0",
+          "--yes",
+        );
+        await cluster.run("topics", "delete", log, "--yes");
+        await runStorage(cluster, "cluster", "pack");
       }
       await until("the source has deleted its old packs", async () => {
         const keys = await bucket.list(`cluster/${prefix}/packs/`);
@@ -112,10 +122,10 @@ testWith(
       const orders = logs.orders + await produce(production, "orders", "later");
       assert.equal(await production.run("consume", "--log", "orders"), orders);
       assert.match(
-        await runStorage(production, "verify", "--deep"),
+        await runStorage(production, "backup", "verify", "--deep"),
         /is intact/,
       );
-      await production.run("health");
+      await production.run("status", "--check");
 
       await destroyNodes(production, production.names);
       for (const key of await bucket.list(`cluster/${prefix}/`)) {
@@ -131,7 +141,7 @@ testWith(
         );
         await untilBackedUp(cluster);
         assert.match(
-          await runStorage(cluster, "verify", "--deep"),
+          await runStorage(cluster, "backup", "verify", "--deep"),
           /is intact/,
         );
       }
@@ -152,7 +162,9 @@ function openBucket(minio: Minio) {
 }
 
 async function getPrefix(cluster: Cluster): Promise<string> {
-  const { nodes } = JSON.parse(await runStorage(cluster, "status", "--json"));
+  const { nodes } = JSON.parse(
+    await runStorage(cluster, "backup", "status", "--json"),
+  );
   return nodes[0].storage.prefix;
 }
 

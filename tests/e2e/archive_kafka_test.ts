@@ -43,7 +43,7 @@ Deno.test("a consumer group resumes at its offsets after a restore from the arch
       await using kafka = await connect(workspace, port);
       await createTopic(kafka);
       await produce(kafka, ["a", "b"]);
-      await runStorage(cluster, "pack");
+      await runStorage(cluster, "cluster", "pack");
       await produce(kafka, ["c"]);
       await commit(kafka, [0, 1, 2]);
     }

@@ -34,7 +34,7 @@ async function archiveJobs(workspace: Workspace): Promise<Cluster> {
     const { code, stderr } = await workspace.run(args);
     assert.equal(code, 0, stderr);
   }
-  await runStorage(cluster, "pack");
+  await runStorage(cluster, "cluster", "pack");
   await cluster.agent("node-1").stop("SIGTERM");
   return cluster;
 }

@@ -43,14 +43,14 @@ async function startCluster(workspace: Workspace, archive: TestArchive) {
     env: () => archive.env,
   });
   await enableArchive(cluster, archive);
-  await runStorage(cluster, "set", "--backup-every", "100ms");
+  await runStorage(cluster, "backup", "set", "--backup-every", "100ms");
   return cluster;
 }
 
 function untilStatus(cluster: Cluster, pattern: RegExp) {
   return until(
     `the status matches ${pattern}`,
-    async () => pattern.test(await runStorage(cluster, "status")),
+    async () => pattern.test(await runStorage(cluster, "backup", "status")),
     60_000,
   );
 }
@@ -73,7 +73,7 @@ Deno.test("Copies and rollbacks, and Move an archive: the backup resumes with wh
     const archive = directoryArchive(workspace);
     const cluster = await startCluster(workspace, archive);
     await using ledger = await Ledger.start(cluster);
-    await runStorage(cluster, "pack");
+    await runStorage(cluster, "cluster", "pack");
     const copyTo = (path: string) =>
       cpSync(cluster.dataDirectory(NODE), path, { recursive: true });
     const followRow = async (cause: string, symptom: RegExp) => {
@@ -99,7 +99,7 @@ Deno.test("Copies and rollbacks, and Move an archive: the backup resumes with wh
     finishTransfer = await ledger.open();
     await untilBackedUp(cluster);
     const prefix =
-      /, prefix (\S+)/.exec(await runStorage(cluster, "status"))![1];
+      /, prefix (\S+)/.exec(await runStorage(cluster, "backup", "status"))![1];
     const [, restore, verify] = readCommands(
       "Another bucket name",
     );
@@ -137,7 +137,7 @@ testWith(
       const cluster = await startCluster(workspace, archive);
       await using ledger = await Ledger.start(cluster);
       const finishTransfer = await ledger.open();
-      await cluster.run("logs", "create", "big");
+      await cluster.run("topics", "create", "big");
       const values = Array.from(
         { length: 30 },
         () => randomBytes(20_000).toString("hex"),
@@ -145,7 +145,7 @@ testWith(
       await cluster.run("produce", "--log", "big", ...values);
       await untilStatus(cluster, /full/);
 
-      await cluster.run("logs", "delete", "big", "--yes");
+      await cluster.run("topics", "delete", "big", "--yes");
       assert.ok(await finishTransfer());
       for (const command of readCommands("## A full archive")) {
         const { code, stderr } = await workspace.run([
@@ -161,7 +161,10 @@ testWith(
       }
       await untilStatus(cluster, /up to date; it can restore/);
       await ledger.check();
-      assert.match(await runStorage(cluster, "verify", "--deep"), /is intact/);
+      assert.match(
+        await runStorage(cluster, "backup", "verify", "--deep"),
+        /is intact/,
+      );
       await cluster.agent(NODE).stop("SIGTERM");
     }),
 );
@@ -184,7 +187,7 @@ testWith(
       );
       const cluster = await startCluster(workspace, minioArchive(oldServer));
       await using ledger = await Ledger.start(cluster);
-      await runStorage(cluster, "pack");
+      await runStorage(cluster, "cluster", "pack");
       const finishTransfer = await ledger.open();
       await untilBackedUp(cluster);
       const copyFolders = async (...folders: string[]) => {
@@ -205,6 +208,9 @@ testWith(
       assert.ok(await finishTransfer());
       await ledger.check();
       await untilBackedUp(cluster);
-      assert.match(await runStorage(cluster, "verify", "--deep"), /is intact/);
+      assert.match(
+        await runStorage(cluster, "backup", "verify", "--deep"),
+        /is intact/,
+      );
     }),
 );

@@ -31,12 +31,12 @@ Deno.test("a restore from the archive keeps open, finished and dead jobs", () =>
     const archive = directoryArchive(workspace);
     const cluster = await Cluster.start(workspace, { count: 1 });
     await enableArchive(cluster, archive);
-    await runStorage(cluster, "set", "--backup-every", "100ms");
+    await runStorage(cluster, "backup", "set", "--backup-every", "100ms");
     {
       await using client = clusterClient(cluster, { timeoutMs: 5_000 });
       await using workers = new AsyncDisposableStack();
       await createJobs(client, "packed", workers);
-      await runStorage(cluster, "pack");
+      await runStorage(cluster, "cluster", "pack");
       await createJobs(client, "recent", workers);
       await untilBackedUp(cluster);
       await destroyNodes(cluster, cluster.names);
@@ -85,11 +85,10 @@ async function checkStoredState(
   log: string,
 ): Promise<void> {
   const [info] = await Array.fromAsync(client.queues.list({ log }));
-  assert.deepEqual([info?.attemptsMax, info?.byKey, info?.deadLetters], [
-    7,
-    true,
-    1,
-  ]);
+  assert.deepEqual(
+    [info?.attemptsMax, info?.byKey, info?.deadLetters],
+    [7, true, 1],
+  );
   const describe = async (value: string) => {
     const offset = JOBS.indexOf(value);
     const job = await client.queues.job({ log, queue: QUEUE, offset });
@@ -111,10 +110,10 @@ async function checkDelivery(
   const jobs = work[Symbol.asyncIterator]();
   const finish = async (value: string, attempt: number) => {
     const { value: job } = await jobs.next();
-    assert.deepEqual([decoder.decode(job.value), job.attempt], [
-      value,
-      attempt,
-    ]);
+    assert.deepEqual(
+      [decoder.decode(job.value), job.attempt],
+      [value, attempt],
+    );
     await job.done();
   };
   await finish("running", 1);

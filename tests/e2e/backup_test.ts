@@ -15,8 +15,8 @@ Deno.test("backup overwrites files and supports pipes, and single logs can be re
       assert.equal(code, 0, stderr);
       return stdout;
     };
-    await mustRun("logs", "create", "orders", "--label", "team=shop");
-    await mustRun("logs", "create", "other");
+    await mustRun("topics", "create", "orders", "--label", "team=shop");
+    await mustRun("topics", "create", "other");
     await mustRun(
       "produce",
       "--log",
@@ -29,7 +29,7 @@ Deno.test("backup overwrites files and supports pipes, and single logs can be re
       "d",
     );
     await mustRun("produce", "--log", "other", "kept");
-    await mustRun("trim", "--log", "orders", "--before", "1", "--yes");
+    await mustRun("topics", "trim", "orders", "--before", "1", "--yes");
     const reader = ["--cursor", "billing", "--count", "1"];
     assert.equal(await mustRun("consume", "--log", "orders", ...reader), "b\n");
     const path = workspace.path("monday.backup");
@@ -74,23 +74,29 @@ Deno.test("backup overwrites files and supports pipes, and single logs can be re
       assert.deepEqual(names, ["default", "orders", "other"]);
     });
     await t.step("restore does not overwrite an existing log", async () => {
-      const { code, stderr } = await run("restore", path, "--log", "orders");
+      const { code, stderr } = await run(
+        "backup",
+        "restore",
+        path,
+        "--log",
+        "orders",
+      );
       assert.equal(code, 1);
       assert.match(
         stderr,
         /a topic with this name already exists.*--topic NAME=/s,
       );
-      const missing = await run("restore", path, "--log", "nothing");
+      const missing = await run("backup", "restore", path, "--log", "nothing");
       assert.match(missing.stderr, /it is not in the backup/);
     });
     await t.step("restore keeps keys, timestamps and cursors", async () => {
       const json = ["consume", "--json", "--log"];
       const before = (await mustRun(...json, "orders")).trim().split("\n");
-      await mustRun("logs", "delete", "orders", "--yes");
+      await mustRun("topics", "delete", "orders", "--yes");
       const names = "orders,other=other-monday";
       const backup = await Deno.readFile(path);
       const restored = await workspace.run(
-        ["restore", "-", "--log", names, ...address],
+        ["backup", "restore", "-", "--log", names, ...address],
         { stdin: backup },
       );
       assert.equal(
@@ -115,11 +121,10 @@ Deno.test("backup overwrites files and supports pipes, and single logs can be re
         restoredRecords![0].timestamp_ms,
         original![0].append_time_ms,
       );
-      const cursors = JSON.parse(await mustRun("cursors", "--json"));
-      assert.equal(cursors.cursors[0].next_offset, 2);
       const log = JSON.parse(
-        await mustRun("logs", "describe", "orders", "--json"),
+        await mustRun("topics", "describe", "orders", "-p", "0", "--json"),
       );
+      assert.equal(log.cursors[0].next_offset, 2);
       assert.deepEqual(log.labels, {
         team: "shop",
         "proglog.restored-from": "2 4",

@@ -91,14 +91,14 @@ Deno.test("all certificates and keys can be rotated under load", async (t) => {
           "a client with a certificate of the old CA is rejected",
           async () => {
             const { code } = await workspace.run(
-              ["servers", "--timeout", "1s", "--addr", address],
+              ["cluster", "servers", "--timeout", "1s", "--addr", address],
               { env: { CONFIG_DIR: old } },
             );
             return code !== 0;
           },
         );
         const { stdout } = await workspace.run(
-          ["gossip", "keys", "list", "--json", ...cluster.addresses],
+          ["cluster", "gossip", "keys", "list", "--json", ...cluster.addresses],
         );
         const newKey = await Deno.readTextFile(gossipKey);
         assert.notEqual(newKey, oldKey);

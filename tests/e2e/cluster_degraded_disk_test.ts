@@ -22,7 +22,7 @@ const SLOW_SYNC_MS = 300;
 /** Transfers leadership to a node unless it is already the leader. */
 async function ensureLeader(cluster: Cluster, name: string): Promise<void> {
   if (await cluster.leader() === name) return;
-  await cluster.run("transfer-leader", "--to", name);
+  await cluster.run("cluster", "transfer-leader", "--to", name);
 }
 
 testWith(
@@ -51,7 +51,7 @@ testWith(
           /left the lead to a node with a better disk disk=low/,
         );
         assert.doesNotMatch(log, /write_failed|ENOSPC/);
-        const health = await workspace.run(["health", ...address]);
+        const health = await workspace.run(["status", "--check", ...address]);
         assert.match(
           health.stdout,
           /would reject appends as the leader: .* are kept free/,

@@ -37,7 +37,7 @@ async function fillLeaderThenFollower(workspace: Workspace, disk: string) {
   const load = new Load(cluster);
   await load.untilAcknowledged(20);
   if (await cluster.leader() !== SMALL_DISK_NODE) {
-    await cluster.run("transfer-leader", "--to", SMALL_DISK_NODE);
+    await cluster.run("cluster", "transfer-leader", "--to", SMALL_DISK_NODE);
   }
   fillDisk(disk);
   await cluster.leader(cluster.others(SMALL_DISK_NODE));

@@ -17,11 +17,17 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
       async () => {
         const run = (...args: string[]) =>
           workspace.run([...args, ...cluster.addresses]);
-        const healthy = await run("health", "--wait", "--timeout", "60s");
+        const healthy = await run(
+          "status",
+          "--check",
+          "--wait",
+          "--timeout",
+          "60s",
+        );
         assert.equal(healthy.code, 0, healthy.stdout + healthy.stderr);
         assert.match(healthy.stdout, /^healthy: 3 of 3 voters reachable/);
         const leader = await cluster.leader();
-        await cluster.run("logs", "create", "orders/eu");
+        await cluster.run("topics", "create", "orders/eu");
         await cluster.run("produce", "x", "--log", "orders/eu");
         const status = await run("status");
         assert.match(status.stdout, /^healthy\n/);
@@ -44,19 +50,24 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
 
         const [first = "", second = ""] = cluster.others(leader);
         const { address } = cluster.agent(first);
-        const watcher = workspace.spawn(["health", "--watch", ...address]);
+        const watcher = workspace.spawn([
+          "status",
+          "--check",
+          "--watch",
+          ...address,
+        ]);
         let watched = "";
         const reading = (async () => {
           const texts = watcher.stdout.pipeThrough(new TextDecoderStream());
           for await (const text of texts) watched += text;
         })();
         await until(
-          "health --watch reports a healthy cluster",
+          "status --check --watch reports a healthy cluster",
           () => watched.startsWith("healthy: "),
         );
         await cluster.agent(first).stop("SIGKILL");
         await until("health reports the killed node", async () => {
-          const { code, stdout } = await run("health");
+          const { code, stdout } = await run("status", "--check");
           return code === 3 && stdout.includes(`${first}: is unreachable`);
         });
         assert.match(
@@ -64,7 +75,7 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
           new RegExp(`^needs attention: .*proglog doctor[^]*${first} .* \\?`),
         );
         await until("servers lists the killed node as failed", async () => {
-          const { stdout } = await run("servers");
+          const { stdout } = await run("cluster", "servers");
           return new RegExp(`^${first}  .*  FAILED$`, "m").test(stdout);
         });
         const missed = `${first}: is unreachable`;
@@ -78,13 +89,13 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
 
         await cluster.agent(second).stop("SIGKILL");
         await until("health reports the lost majority", async () => {
-          const { code, stdout } = await run("health");
+          const { code, stdout } = await run("status", "--check");
           return code === 1 &&
             /1 of 3 voters reachable, 2 needed/.test(stdout);
         });
         assert.match((await run("status")).stdout, /NO LEADER/);
 
-        const waiting = run("health", "--wait", "--timeout", "120s");
+        const waiting = run("status", "--check", "--wait", "--timeout", "120s");
         await Promise.all([cluster.launch(first), cluster.launch(second)]);
         const { code, stdout } = await waiting;
         assert.equal(code, 0, stdout);
@@ -98,11 +109,15 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
         for (const name of cluster.names) {
           await load.untilAcknowledged(20);
           const { address } = cluster.agent(name);
-          const drained = await workspace.run(["drain", ...address]);
+          const drained = await workspace.run(["cluster", "drain", ...address]);
           assert.equal(drained.stdout, `${name} is drained\n`);
           assert.equal(drained.stderr, "");
           assert.notEqual(await cluster.leader(), name);
-          const { code, stdout } = await workspace.run(["health", ...address]);
+          const { code, stdout } = await workspace.run([
+            "status",
+            "--check",
+            ...address,
+          ]);
           assert.equal(code, 3, "a drained node must be reported as degraded");
           assert.match(stdout, /is out of service/);
           await cluster.agent(name).stop("SIGTERM");
@@ -122,10 +137,16 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
         const { address } = cluster.agent(leader);
         const runOnLeader = (line: string) =>
           workspace.run(["cluster", ...line.split(" "), ...address]);
-        const transfer = await runOnLeader(`transfer-leader --to ${stopped}`);
+        const transfer = await runOnLeader(
+          `cluster transfer-leader --to ${stopped}`,
+        );
         assert.equal(transfer.code, 1);
         assert.match(transfer.stderr, /: it is down/);
-        for (const line of ["drain --dry-run", "drain", "drain --force"]) {
+        for (const line of [
+          "cluster drain --dry-run",
+          "cluster drain",
+          "cluster drain --force",
+        ]) {
           const { code, stderr } = await runOnLeader(line);
           assert.equal(code, 1, line);
           assert.match(stderr, /only 1 of 3 voters can be reached/);
@@ -182,7 +203,7 @@ Deno.test("doctor passes on a healthy cluster and reports a node that is down", 
 
 Deno.test("health reports down and exits with 1 if no agent responds", async () => {
   await Workspace.use(async (workspace) => {
-    const args = ["health", "--wait", "--timeout", "1s"];
+    const args = ["status", "--check", "--wait", "--timeout", "1s"];
     const port = ["--addr", "127.0.0.1:1"];
     const { code, stdout } = await workspace.run([...args, ...port]);
     assert.equal(code, 1);

@@ -18,7 +18,12 @@ Deno.test("leadership can be transferred and a disk replaced under load", async 
       async () => {
         for (const name of [...cluster.names].reverse()) {
           await load.untilAcknowledged(20);
-          const output = await cluster.run("transfer-leader", "--to", name);
+          const output = await cluster.run(
+            "cluster",
+            "transfer-leader",
+            "--to",
+            name,
+          );
           assert.equal(output, `${name} is now the leader\n`);
           assert.equal(await cluster.leader(), name);
         }
@@ -65,6 +70,7 @@ Deno.test("remove previews its effect, rejects a removal that would lose the quo
     await cluster.agent(dead).stop("SIGKILL");
     const remove = (...args: string[]) =>
       workspace.run([
+        "cluster",
         "remove",
         "--json",
         ...args,
@@ -103,7 +109,7 @@ Deno.test("remove previews its effect, rejects a removal that would lose the quo
       `the voters are ${voters}`,
       async () =>
         [...(await fetchNodeIds(cluster)).keys()].sort().join() ===
-          voters.join(),
+        voters.join(),
     );
     assert.equal(await cluster.run("produce", "after"), "1\n");
     assert.equal(await cluster.run("consume"), "before\nafter\n");

@@ -1,7 +1,7 @@
 /**
  * Tests one cluster through a series of events: a restart without seeds,
  * address changes, an outage longer than `--left-grace`, the forced removal of
- * a live node, and `proglog leave`.
+ * a live node, and `proglog cluster leave`.
  */
 import assert from "node:assert/strict";
 import { fromBinary } from "@bufbuild/protobuf";
@@ -50,7 +50,14 @@ Deno.test("nodes reconnect without seeds or at new addresses, and only an operat
       until("the leader reaches all voters", async () => {
         const leader = await cluster.leader();
         const { stdout } = await workspace.run(
-          ["remove", leader, "--dry-run", "--json", ...cluster.addresses],
+          [
+            "cluster",
+            "remove",
+            leader,
+            "--dry-run",
+            "--json",
+            ...cluster.addresses,
+          ],
         );
         return JSON.parse(stdout).before.reachable === cluster.names.length;
       });
@@ -101,7 +108,7 @@ Deno.test("nodes reconnect without seeds or at new addresses, and only an operat
         await untilAllReachable();
         const [name = ""] = cluster.others(await cluster.leader());
         const rejected = await workspace.run(
-          ["remove", name, ...cluster.addresses],
+          ["cluster", "remove", name, ...cluster.addresses],
         );
         assert.equal(rejected.code, 1);
         assert.match(rejected.stderr, /it is alive.*; stop it first/);
@@ -110,7 +117,7 @@ Deno.test("nodes reconnect without seeds or at new addresses, and only an operat
           `${name} has run long enough to be remembered`,
           () => performance.now() - launchedMs > KNOWN_AFTER_MS,
         );
-        await cluster.run("remove", name, "--force", "--yes");
+        await cluster.run("cluster", "remove", name, "--force", "--yes");
         const left = cluster.others(name);
         await cluster.untilVoters(left);
         await cluster.agent(await cluster.leader(left)).untilLogged(
@@ -127,6 +134,7 @@ Deno.test("nodes reconnect without seeds or at new addresses, and only an operat
       const leader = await cluster.leader();
       const { host, port } = cluster.address(leader);
       const result = await workspace.run([
+        "cluster",
         "leave",
         "--yes",
         "--addr",

@@ -44,7 +44,7 @@ Deno.test("a cluster passes the tests of the reference implementation", async (t
           `${failing} has failed`,
           async () =>
             (await fetchMemberStatuses(cluster)).join() ===
-              "alive,alive,failed",
+            "alive,alive,failed",
         );
         await cluster.run("produce", "one");
         const leader = await cluster.leader(cluster.others(failing));
@@ -70,7 +70,9 @@ Deno.test("a cluster passes the tests of the reference implementation", async (t
             "second",
           ]);
         }
-        const { servers } = JSON.parse(await cluster.run("servers", "--json"));
+        const { servers } = JSON.parse(
+          await cluster.run("cluster", "servers", "--json"),
+        );
         assert.equal(servers.length, 3);
         const leading = servers.filter((item: { is_leader: boolean }) =>
           item.is_leader
@@ -90,8 +92,10 @@ Deno.test("a cluster passes the tests of the reference implementation", async (t
           async () =>
             (await fetchMemberStatuses(cluster)).join() === "alive,alive,left",
         );
-        await cluster.run("remove", leaving, "--yes");
-        const left = JSON.parse(await cluster.run("servers", "--json"));
+        await cluster.run("cluster", "remove", leaving, "--yes");
+        const left = JSON.parse(
+          await cluster.run("cluster", "servers", "--json"),
+        );
         assert.equal(left.servers.length, 2);
         assert.equal(await cluster.run("produce", "third"), "4\n");
         const all = ["foo", "one", "first", "second", "third"];
@@ -144,6 +148,8 @@ Deno.test("a follower that lags behind the start of the log is reset under load 
 
 /** Returns the sorted gossip statuses of all members. */
 async function fetchMemberStatuses(cluster: Cluster): Promise<string[]> {
-  const { members } = JSON.parse(await cluster.run("members", "--json"));
+  const { members } = JSON.parse(
+    await cluster.run("cluster", "members", "--json"),
+  );
   return members.map((item: { status: string }) => item.status).sort();
 }

@@ -196,7 +196,7 @@ Deno.test("common mistakes produce an actionable error and the right exit code",
       },
       {
         name: "no certificates",
-        args: ["servers", ...address],
+        args: ["cluster", "servers", ...address],
         env: { CONFIG_DIR: workspace.path("nowhere") },
         code: 1,
         expected: /proglog certs init/,
@@ -324,10 +324,25 @@ Deno.test("trim deletes old segments and reports the new lowest offset", async (
         stdin: lines.join("\n"),
       });
     }
-    const none = await run("trim", "--before", "0", "--json");
+    const none = await run(
+      "topics",
+      "trim",
+      "default",
+      "--before",
+      "0",
+      "--json",
+    );
     assert.equal(JSON.parse(none.stdout).servers[0].lowest_offset, 0);
     const some = JSON.parse(
-      (await run("trim", "--before", "150", "--json", "--yes")).stdout,
+      (await run(
+        "topics",
+        "trim",
+        "default",
+        "--before",
+        "150",
+        "--json",
+        "--yes",
+      )).stdout,
     );
     assert.deepEqual(some.failed, []);
     const [{ lowest_offset: lowest, removed_bytes: removed, id }] =
@@ -341,12 +356,12 @@ Deno.test("trim deletes old segments and reports the new lowest offset", async (
     const kept = await run("consume", "--offset", "earliest");
     assert.equal(kept.stdout.split("\n").length - 1, 200 - lowest);
     assert.match(
-      (await run("trim", "--before", "150")).stdout,
+      (await run("topics", "trim", "default", "--before", "150")).stdout,
       new RegExp(
         `no records are deleted: topic default begins at ${lowest}\nnode1 starts at ${lowest}, freed 0 bytes\n$`,
       ),
     );
-    assert.equal((await run("trim")).code, 2);
+    assert.equal((await run("topics", "trim", "default")).code, 2);
   });
 });
 
@@ -359,13 +374,16 @@ Deno.test("log-level and SIGHUP change the log level, and the command is audited
     });
     const run = (...args: string[]) =>
       workspace.run([...args, ...agent.address]);
-    assert.equal((await run("log-level")).stdout, "info\n");
-    assert.equal((await run("log-level", "debug")).stdout, "debug\n");
+    assert.equal((await run("cluster", "log-level")).stdout, "info\n");
+    assert.equal(
+      (await run("cluster", "log-level", "debug")).stdout,
+      "debug\n",
+    );
     await Deno.writeTextFile(config, "log-level: warn\n");
     agent.kill("SIGHUP");
     await until(
       "the config file is reloaded",
-      async () => (await run("log-level")).stdout === "warn\n",
+      async () => (await run("cluster", "log-level")).stdout === "warn\n",
     );
     const lines = (await Deno.readTextFile(audit)).trim().split("\n");
     const entries = lines.map((line) => JSON.parse(line));
@@ -394,7 +412,12 @@ Deno.test("bench runs every workload and reports its measurements", async () => 
   await Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const bench = async (...args: string[]) => {
-      const result = await workspace.run(["bench", ...args, ...address]);
+      const result = await workspace.run([
+        "cluster",
+        "bench",
+        ...args,
+        ...address,
+      ]);
       assert.equal(result.code, 0, result.stderr);
       return result.stdout;
     };
@@ -410,6 +433,7 @@ Deno.test("bench runs every workload and reports its measurements", async () => 
     assert.ok((await json("consume", "--records", "2000")).records >= 2_000);
     const short = ["--duration", "500ms"];
     const unconfirmed = [
+      "cluster",
       "bench",
       "produce",
       ...short,
@@ -438,7 +462,11 @@ Deno.test("bench runs every workload and reports its measurements", async () => 
       await bench("failover", ...short, "--json"),
     );
     assert.ok(failover.acknowledged > 0 && failover.gapMs >= 0);
-    const logs = await workspace.run(["logs", "--json", ...address]);
-    assert.equal(JSON.parse(logs.stdout).logs.length, 1, "leftover bench logs");
+    const logs = await workspace.run(["topics", "--json", ...address]);
+    assert.equal(
+      JSON.parse(logs.stdout).topics.length,
+      1,
+      "leftover bench logs",
+    );
   });
 });

@@ -16,15 +16,15 @@ const COMMANDS: readonly string[][] = [
   ["produce", "a value"],
   ["consume"],
   ["consume", "--follow"],
-  ["servers"],
+  ["cluster", "servers"],
   ["status"],
-  ["top"],
+  ["cluster", "top"],
   ["copy", "--from", "a", "--to", "b"],
-  ["health"],
-  ["members"],
-  ["trim", "--before", "1"],
-  ["transfer-leader", "--to", "a"],
-  ["remove", "a"],
+  ["status", "--check"],
+  ["cluster", "members"],
+  ["topics", "trim", "default", "--before", "1"],
+  ["cluster", "transfer-leader", "--to", "a"],
+  ["cluster", "remove", "a"],
 ];
 
 Deno.test("every command fails after its --timeout if no agent responds", async (t) => {

@@ -70,7 +70,7 @@ testWith(
       const { cluster, page } = session;
       await addSampleData(cluster);
       await addShareGroup(cluster);
-      await cluster.run("logs", "create", "sessions/42");
+      await cluster.run("topics", "create", "sessions/42");
       await cluster.run("produce", "--log", "sessions/42", "login");
       await cluster.run(
         "consume",

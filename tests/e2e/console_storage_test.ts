@@ -16,12 +16,12 @@ testWith(
       await page.getByRole("link", { name: "Internals" }).click();
       const summary = page.getByLabel("Cluster summary");
       await cluster.run("produce", "a".repeat(50_000));
-      await runStorage(cluster, "pack");
+      await runStorage(cluster, "cluster", "pack");
       await summary.getByText(/^\d+ B for 50\.\d kB of records$/).waitFor();
 
       const archive = directoryArchive(workspace);
       await enableArchive(cluster, archive);
-      await runStorage(cluster, "set", "--backup-every", "100ms");
+      await runStorage(cluster, "backup", "set", "--backup-every", "100ms");
       await summary.getByText(archive.url).waitFor();
       await summary.getByText("up to date").waitFor();
 

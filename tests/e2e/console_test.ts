@@ -177,7 +177,7 @@ async function checkExactValues(
   { page, cluster }: ConsoleSession,
 ): Promise<void> {
   const log = ["--log", "exact"];
-  await cluster.run("logs", "create", "exact");
+  await cluster.run("topics", "create", "exact");
   const order = '{"id":9007199254740993,"price":1.10}';
   for (const value of [order, "later"]) {
     await cluster.run("produce", ...log, value);
@@ -526,7 +526,7 @@ async function changeLogs({ page, workspace, cluster }: ConsoleSession) {
   // The dialog fetches its preview only once, so the records must be old enough
   // by then.
   const preview = [
-    "logs",
+    "topics",
     "set",
     rowName,
     "--retention-age",

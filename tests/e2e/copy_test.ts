@@ -93,7 +93,7 @@ Deno.test("copy with a pattern copies every matching log, and --follow picks up 
     const { address } = await workspace.agent();
     const run = (...args: string[]) => workspace.run([...args, ...address]);
     for (const log of ["orders/eu", "orders/us", "payments"]) {
-      await run("logs", "create", log);
+      await run("topics", "create", log);
       await run("produce", "--log", log, `of ${log}`);
     }
     const copy = ["copy", "--from", "orders/*", "--to", "copies/*"];
@@ -106,7 +106,7 @@ Deno.test("copy with a pattern copies every matching log, and --follow picks up 
       ],
     });
     const mirror = workspace.spawn([...copy, "--follow", ...address]);
-    await run("logs", "create", "orders/asia");
+    await run("topics", "create", "orders/asia");
     await run("produce", "--log", "orders/asia", "new");
     await run("produce", "--log", "orders/us", "more");
     const hasContent = async (log: string, text: string) =>

@@ -90,7 +90,15 @@ Deno.test("consume --cursor takes over from a killed reader and survives a kille
     );
     assert.deepEqual(second.printed, [5, 6, 7, 8, 9, 10, 11, 12, 13, 14]);
     await second.stop("SIGTERM");
-    const args = ["cursors", ...cluster.addresses, "--json"];
+    const args = [
+      "topics",
+      "describe",
+      "default",
+      "--partition",
+      "0",
+      ...cluster.addresses,
+      "--json",
+    ];
     const { stdout } = await workspace.run(args);
     const { cursors: [cursor] } = JSON.parse(stdout);
     assert.equal(cursor.next_offset, 15);
@@ -110,7 +118,15 @@ Deno.test("consume --exec commits a record whose command succeeds after SIGTERM"
     );
     await reader.stop("SIGTERM");
     assert.deepEqual(reader.printed, [0, 1]);
-    const cursors = ["cursors", ...cluster.addresses, "--json"];
+    const cursors = [
+      "topics",
+      "describe",
+      "default",
+      "--partition",
+      "0",
+      ...cluster.addresses,
+      "--json",
+    ];
     const { stdout } = await workspace.run(cursors);
     assert.equal(JSON.parse(stdout).cursors[0].next_offset, 2);
   });

@@ -31,15 +31,15 @@ Deno.test("an agent survives a flipped bit in an old segment, and log repair fix
     });
 
     await phase("log repair restores the segment from a backup", async () => {
-      const lost = await workspace.run(["log", "repair", data]);
+      const lost = await workspace.run(["repair", "log", data]);
       assert.equal(lost.code, 1, lost.stdout);
       assert.match(lost.stdout, /^lost/m);
-      const from = ["log", "repair", data, "--from", workspace.path("backup")];
+      const from = ["repair", "log", data, "--from", workspace.path("backup")];
       const dry = await run([...from, "--dry-run"]);
       assert.match(dry.stdout, /^can be repaired/m);
-      assert.equal((await workspace.run(["log", "verify", data])).code, 1);
+      assert.equal((await workspace.run(["repair", "verify", data])).code, 1);
       assert.match((await run(from)).stdout, /^repaired/m);
-      await run(["log", "verify", data]);
+      await run(["repair", "verify", data]);
     });
 
     await phase("retention deletes the damaged segment", async () => {
@@ -67,7 +67,15 @@ Deno.test("an agent survives a flipped bit in an old segment, and log repair fix
             return status.stdout.includes("cannot be sent");
           },
         );
-        await run(["trim", "--before", "400", ...agent.address, "--yes"]);
+        await run([
+          "topics",
+          "trim",
+          "default",
+          "--before",
+          "400",
+          ...agent.address,
+          "--yes",
+        ]);
         await until("the second node has caught up", async () => {
           const status = await run(["status", "node1", ...agent.address]);
           return /node2 .*up to date/.test(status.stdout);

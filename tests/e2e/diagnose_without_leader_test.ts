@@ -10,14 +10,14 @@ const DIAGNOSES: readonly [command: string, code: number, output: RegExp][] = [
     0,
     /^down: .*proglog doctor.*\n.*\nNO LEADER FOUND, 1 of 3 voters reachable/,
   ],
-  ["health", 1, /^down: 1 of 3 voters reachable, 2 needed/],
-  ["top --interval 10ms", 0, /NO LEADER/],
-  ["usage", 0, /^MEMORY OF/m],
-  ["explain", 0, /no leader found: 1 of 3 voters/],
-  ["storage status", 0, /^archive +none/m],
-  ["feature-level", 0, /level \d+/],
-  ["members", 0, /alive/],
-  ["servers", 0, /127\.0\.0\.1:/],
+  ["status --check", 1, /^down: 1 of 3 voters reachable, 2 needed/],
+  ["cluster top --interval 10ms", 0, /NO LEADER/],
+  ["cluster usage", 0, /^MEMORY OF/m],
+  ["doctor history", 0, /no leader found: 1 of 3 voters/],
+  ["backup status", 0, /^archive +none/m],
+  ["cluster feature-level", 0, /level \d+/],
+  ["cluster members", 0, /alive/],
+  ["cluster servers", 0, /127\.0\.0\.1:/],
   ["doctor", 3, /^!! +the cluster: no leader found: 1 of 3 voters/],
 ];
 
@@ -42,15 +42,17 @@ Deno.test("the commands that diagnose work as soon as the majority is lost, and 
     await diagnose();
 
     await until("the access rules expire", async () => {
-      return /access rules/.test((await run("health")).stdout);
+      return /access rules/.test((await run("status --check")).stdout);
     });
     await diagnose();
     await Promise.all(
-      ["consume", "get key", "remove n9 --dry-run"].map(async (command) => {
-        const { code, stderr } = await run(`${command} --timeout 5s`);
-        assert.equal(code, 1, stderr);
-        assert.doesNotMatch(stderr, /--consistency/);
-      }),
+      ["consume", "get key", "cluster remove n9 --dry-run"].map(
+        async (command) => {
+          const { code, stderr } = await run(`${command} --timeout 5s`);
+          assert.equal(code, 1, stderr);
+          assert.doesNotMatch(stderr, /--consistency/);
+        },
+      ),
     );
   }));
 
@@ -75,7 +77,13 @@ Deno.test("status and doctor use another node if the first has lost its data in 
     const flags = first.with(index, `${first[index]},${last[index]}`);
     for (const credentials of [[], ["--token-file", tokenFile]]) {
       const run = (command: string) =>
-        workspace.run([command, ...flags, ...credentials, "--timeout", "2s"]);
+        workspace.run([
+          ...command.split(" "),
+          ...flags,
+          ...credentials,
+          "--timeout",
+          "2s",
+        ]);
       const status = await run("status");
       assert.match(
         status.stdout,

@@ -1,6 +1,6 @@
 /**
  * Tests disaster recovery of a three-node cluster. First a majority is lost
- * permanently and `proglog recover` turns the survivor into a new cluster. Then
+ * permanently and `proglog repair recover` turns the survivor into a new cluster. Then
  * all nodes are lost and a backup taken under load is restored on a new agent.
  */
 import assert from "node:assert/strict";
@@ -175,13 +175,13 @@ async function recoverFromOne(cluster: Cluster, writer: Writer): Promise<void> {
   }
   const directory = cluster.dataDirectory(survivor);
   assert.match(
-    await run(workspace, "recover", directory, "--dry-run"),
+    await run(workspace, "repair", "recover", directory, "--dry-run"),
     /node-3 has the most entries/,
   );
-  const unconfirmed = await workspace.run(["recover", directory]);
+  const unconfirmed = await workspace.run(["repair", "recover", directory]);
   assert.equal(unconfirmed.code, 1);
   assert.match(unconfirmed.stderr, /needs --yes/);
-  await run(workspace, "recover", directory, "--yes");
+  await run(workspace, "repair", "recover", directory, "--yes");
   // Other tests may have taken the old ports in the meantime.
   await cluster.assignPorts();
   const { rpcPort } = await cluster.launch(survivor);
@@ -211,7 +211,15 @@ async function restoreElsewhere(
 ): Promise<void> {
   await run(workspace, "backup", "verify", path);
   const fresh = await workspace.agent({ name: "new", args: ["--bootstrap"] });
-  await run(workspace, "restore", path, "--timeout", "60s", ...fresh.address);
+  await run(
+    workspace,
+    "backup",
+    "restore",
+    path,
+    "--timeout",
+    "60s",
+    ...fresh.address,
+  );
   await using client = connect(workspace, [fresh.rpcPort]);
   const restored = await readAllRecords(client);
   for (const [log, found] of restored) {

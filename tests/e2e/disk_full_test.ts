@@ -50,7 +50,7 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
       stdin === undefined ? {} : { stdin },
     );
   // The pin prevents packing, which would free some space at an arbitrary time.
-  const pin = await run(["feature-level", "pin", "1"]);
+  const pin = await run(["cluster", "feature-level", "pin", "1"]);
   assert.equal(pin.code, 0, pin.stderr);
   assert.equal((await run(["produce", "before"])).code, 0);
 
@@ -223,8 +223,8 @@ testWith(
 async function fillBehindTransaction(cluster: Cluster): Promise<void> {
   const { workspace, addresses, kafkaPorts } = cluster;
   const health = async () =>
-    (await workspace.run(["health", ...addresses])).stdout;
-  await cluster.run("logs", "create", "busy", "--retention-bytes", "100KB");
+    (await workspace.run(["status", "--check", ...addresses])).stdout;
+  await cluster.run("topics", "create", "busy", "--retention-bytes", "100KB");
   await using kafka = await KafkaClient.connect(kafkaPorts[0], {
     tls: workspace.readCredentials(),
   });
@@ -247,7 +247,7 @@ async function fillBehindTransaction(cluster: Cluster): Promise<void> {
         await health(),
       ),
   );
-  await cluster.run("transactions", "abort", "forgotten", "--yes");
+  await cluster.run("cluster", "transactions", "abort", "forgotten", "--yes");
   await cluster.run(...produce, "after", "--timeout", "60s");
   assert.doesNotMatch(await health(), /forgotten/);
 }

@@ -22,14 +22,14 @@ Deno.test("--dry-run prints a plan for each destructive command and changes noth
       assert.equal(plan.done, false);
       return { ...plan, code: run.code, stderr: run.stderr };
     };
-    await cluster.run("logs", "create", "orders");
+    await cluster.run("topics", "create", "orders");
     await cluster.run("produce", "--log", "orders", "a", "b", "c");
     await cluster.run("produce", "--log", "orders", "d");
     await cluster.run(
       ...["consume", "--log", "orders", "--cursor", "billing", "--count", "1"],
     );
 
-    const trim = await dryRun("trim", "--log", "orders", "--before", "3");
+    const trim = await dryRun("topics", "trim", "orders", "--before", "3");
     assert.equal(trim.records, 3);
     assert.ok(trim.bytes > 0);
     const [billing] = trim.cursors;
@@ -40,7 +40,7 @@ Deno.test("--dry-run prints a plan for each destructive command and changes noth
     for (const name of cluster.names) {
       // Every node rejects the trim, because followers forward it to the
       // leader.
-      const beyond = ["trim", "--log", "orders", "--before", "1767225600"];
+      const beyond = ["topics", "trim", "orders", "--before", "1767225600"];
       const { code, stderr } = await cluster.workspace.run([
         ...beyond,
         ...cluster.agent(name).address,
@@ -48,24 +48,24 @@ Deno.test("--dry-run prints a plan for each destructive command and changes noth
       assert.equal(code, 1);
       assert.match(stderr, /before offset 1767225600: its next offset is 4/);
     }
-    const setSizeLimit = ["logs", "set", "orders", "--retention-bytes", "1"];
+    const setSizeLimit = ["topics", "set", "orders", "--retention-bytes", "1"];
     assert.equal(
       (await dryRun(...setSizeLimit)).records,
       3,
       "the last entry is kept",
     );
-    const setAgeLimit = ["logs", "set", "default", "--retention-age", "1h"];
+    const setAgeLimit = ["topics", "set", "default", "--retention-age", "1h"];
     assert.match(
       (await dryRun(...setAgeLimit)).remarks.join(),
       /no records are deleted/,
     );
-    assert.equal((await dryRun("logs", "delete", "orders")).cursor_count, 1);
-    const reset = ["cursors", "reset", "billing", "--log", "orders", "--to"];
+    assert.equal((await dryRun("topics", "delete", "orders")).cursor_count, 1);
+    const reset = ["groups", "reset", "billing", "--topic", "orders", "--to"];
     assert.equal((await dryRun(...reset, "earliest")).cursors[0].repeated, 1);
-    const deleteCursor = ["cursors", "delete", "billing", "--log", "orders"];
+    const deleteCursor = ["groups", "delete", "billing", "--topic", "orders"];
     assert.equal((await dryRun(...deleteCursor)).cursors[0].skipped, 3);
 
-    const remove = await dryRun("remove", last);
+    const remove = await dryRun("cluster", "remove", last);
     assert.equal(remove.code, 1);
     assert.match(
       remove.stderr,
@@ -73,16 +73,23 @@ Deno.test("--dry-run prints a plan for each destructive command and changes noth
     );
     assert.equal(remove.before.voters.join(", "), names);
     assert.equal(remove.after.voters.length, 2);
-    const drain = await dryRun("drain");
+    const drain = await dryRun("cluster", "drain");
     assert.deepEqual([drain.after.reachable, drain.remarks], [2, []]);
-    assert.equal((await dryRun("leave")).after.voters.length, 2);
+    assert.equal((await dryRun("cluster", "leave")).after.voters.length, 2);
 
     assert.equal(
       await cluster.run("consume", "--log", "orders"),
       "a\nb\nc\nd\n",
     );
     await cluster.untilVoters(cluster.names);
-    const cursors = await cluster.run("cursors", "--json");
+    const cursors = await cluster.run(
+      "topics",
+      "describe",
+      "orders",
+      "--partition",
+      "0",
+      "--json",
+    );
     assert.equal(JSON.parse(cursors).cursors[0].next_offset, 1);
   });
 });

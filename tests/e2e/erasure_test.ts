@@ -31,7 +31,7 @@ Deno.test("storage pack erases trimmed and deleted records from every node, also
       findMarkers(cluster.dataDirectory(name), markersOf(LOGS));
     for (const log of LOGS) await client.logs.create(log);
     await produce("packed");
-    await runStorage(cluster, "pack");
+    await runStorage(cluster, "cluster", "pack");
     await produce("unpacked");
     await client.produce("survivor", { log: "trimmed" });
     for (const name of cluster.names) {
@@ -43,7 +43,7 @@ Deno.test("storage pack erases trimmed and deleted records from every node, also
     assert.equal(await cluster.agent(absent).stop("SIGTERM"), 0);
     await client.trim({ log: "trimmed", before: PLACES.length });
     await client.logs.delete("deleted");
-    const pack = await workspace.run(["storage", "pack", ...cluster.addresses]);
+    const pack = await workspace.run(["cluster", "pack", ...cluster.addresses]);
     assert.equal(pack.code, 3, pack.stderr);
     assert.match(pack.stderr, new RegExp(`not erased on ${absent}`));
     const kept = markersOf(["kept"]);

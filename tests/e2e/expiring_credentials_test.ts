@@ -29,15 +29,15 @@ Deno.test("health, doctor and the metrics announce the tokens and certificates t
       const text = await (await fetch(`http://${address}/metrics`)).text();
       return text.match(/(?<=^proglog_credential_expiry\w+)\{.*\}/gm) ?? [];
     };
-    await run("health --wait");
+    await run("status --check --wait");
     const token = await run("users create shop --grant consume:* --expires 2h");
-    assert.doesNotMatch(await run("health"), /expires/);
+    assert.doesNotMatch(await run("status --check"), /expires/);
 
     for (const secret of [token.trim(), fileToken]) {
-      await run("logs list", { env: { PROGLOG_AUTH_TOKEN: secret } });
+      await run("topics list", { env: { PROGLOG_AUTH_TOKEN: secret } });
     }
     assert.match(
-      await run("health"),
+      await run("status --check"),
       /^healthy.*\n.*token \w{12} of "shop".*users token create shop.*\n.*tokens issue root/,
     );
 
@@ -48,7 +48,7 @@ Deno.test("health, doctor and the metrics announce the tokens and certificates t
       notAfterMs: Date.now() + 5 * DAY_MS,
     }, readCa(workspace.path("config")));
     Deno.writeTextFileSync(workspace.path("shop.pem"), cert);
-    await run(`certs register ${workspace.path("shop.pem")}`);
+    await run(`users cert add ${workspace.path("shop.pem")}`);
     assert.match(
       await run("users show shop"),
       /certificate \w{64} of shop, valid until \d{4}-/,
@@ -59,8 +59,8 @@ Deno.test("health, doctor and the metrics announce the tokens and certificates t
     );
     await kafka.request(DESCRIBE_CLUSTER, 0, {});
     const problem = /client certificate \w{12} of "shop" is in use/;
-    assert.match(await run("health", { code: 3 }), problem);
-    await run("health --wait");
+    assert.match(await run("status --check", { code: 3 }), problem);
+    await run("status --check --wait");
     const diagnoses = await run("doctor", { code: 3 });
     assert.match(diagnoses, problem);
     assert.match(diagnoses, /^-- +the token \w{12} of "shop"/m);
@@ -71,7 +71,7 @@ Deno.test("health, doctor and the metrics announce the tokens and certificates t
     ]);
 
     await run("users token create shop");
-    await run("certs revoke shop --yes");
-    assert.doesNotMatch(await run("health"), /shop/);
+    await run("users cert revoke shop --yes");
+    assert.doesNotMatch(await run("status --check"), /shop/);
     assert.equal((await readSeries()).length, 1);
   }));

@@ -28,7 +28,7 @@ Deno.test("docs/reference/disaster_recovery.md: an operator forces a blocked ele
       return stdout + stderr;
     };
     assert.match(
-      await run("force-election", "--yes"),
+      await run("repair", "force-election", "--yes"),
       /Cannot force an election: \S+ leads/,
     );
 
@@ -41,7 +41,10 @@ Deno.test("docs/reference/disaster_recovery.md: an operator forces a blocked ele
     await losePower(cluster, { intact, damaged });
 
     await cluster.launch(damaged);
-    assert.match(await run("force-election"), /1 of 3 voters can be reached/);
+    assert.match(
+      await run("repair", "force-election"),
+      /1 of 3 voters can be reached/,
+    );
     await cluster.launch(lagging);
     await cluster.agent(damaged).untilLogged(
       `the election waits for ${intact}`,
@@ -50,18 +53,28 @@ Deno.test("docs/reference/disaster_recovery.md: an operator forces a blocked ele
       `waits for ${intact}.*proglog repair force-election`,
     );
     assert.match(
-      await run("force-election", "--dry-run"),
+      await run("repair", "force-election", "--dry-run"),
       /at risk: every record.*repeat recent revocations/s,
     );
     assert.match(await run("produce", "x", "--timeout", "2s"), waiting);
-    assert.match(await run("health", "--wait", "--timeout", "1s"), waiting);
+    assert.match(
+      await run("status", "--check", "--wait", "--timeout", "1s"),
+      waiting,
+    );
 
     assert.match(await runBlock(cluster, "force"), /^forced an election/m);
-    assert.match(await run("explain", "--events"), /act=ForceElection/);
+    assert.match(
+      await run("doctor", "history", "--events"),
+      /act=ForceElection/,
+    );
     await ledger.untilCommitted();
     const loss = new RegExp(`a forced election without ${intact} `);
     for (
-      const args of [["health"], ["explain"], ["remove", intact, "--dry-run"]]
+      const args of [
+        ["status", "--check"],
+        ["doctor", "history"],
+        ["cluster", "remove", intact, "--dry-run"],
+      ]
     ) {
       const output = await run(...args);
       assert.match(output, loss);
@@ -71,7 +84,7 @@ Deno.test("docs/reference/disaster_recovery.md: an operator forces a blocked ele
     await cluster.launch(intact);
     await until(
       "the records are saved",
-      async () => /saved \d+ records/.test(await run("health")),
+      async () => /saved \d+ records/.test(await run("status", "--check")),
     );
     const DATA = cluster.dataDirectory(intact);
     for (const NAME of [DEBITS, CREDITS, "default"]) {
@@ -86,16 +99,19 @@ Deno.test("docs/reference/disaster_recovery.md: an operator forces a blocked ele
       );
     }
     const { stderr } = await workspace.run([
-      "log",
+      "repair",
       "discarded",
       DATA,
       "--log",
       CREDITS,
     ]);
     assert.match(stderr, /withheld \d+ records? \(at \d+.*only a part/);
-    assert.match(await run("health"), loss);
+    assert.match(await run("status", "--check"), loss);
     await runBlock(cluster, "dismiss", { DATA });
-    assert.doesNotMatch(await run("health"), /forced election|saved/);
+    assert.doesNotMatch(
+      await run("status", "--check"),
+      /forced election|saved/,
+    );
     assert.equal(await cluster.run("consume"), `${FIRST_LOST}\n`);
     await ledger.check({ mayLose: true });
   }));

@@ -66,7 +66,14 @@ async function run(cluster: Cluster, fillDisks: () => void) {
   const exhaust = () => writeUntilFull(cluster, acknowledged, fillDisks);
 
   await exhaust();
-  await cluster.run("trim", "--log", "bulk/trimmed", "--before", "90", "--yes");
+  await cluster.run(
+    "topics",
+    "trim",
+    "bulk/trimmed",
+    "--before",
+    "90",
+    "--yes",
+  );
   await untilWritable(cluster);
 
   await exhaust();
@@ -74,12 +81,12 @@ async function run(cluster: Cluster, fillDisks: () => void) {
   await cluster.agent(leader).stop("SIGKILL");
   await cluster.leader(cluster.others(leader));
   await cluster.launch(leader);
-  await cluster.run("logs", "delete", "bulk/deleted", "--yes");
+  await cluster.run("topics", "delete", "bulk/deleted", "--yes");
   await untilWritable(cluster);
 
   await exhaust();
   await cluster.run(
-    "logs",
+    "topics",
     "set",
     "bulk/expired",
     "--retention-age",

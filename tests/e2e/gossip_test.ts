@@ -59,6 +59,7 @@ async function seeEachOther(
   });
   // The Serf agent takes part in gossip only and never joins the Raft group.
   const { stdout } = await workspace.run([
+    "cluster",
     "servers",
     "--json",
     ...first.address,
@@ -72,6 +73,7 @@ async function rotateKeys(
 ): Promise<void> {
   const run = async (...args: string[]) => {
     const result = await workspace.run([
+      "cluster",
       "gossip",
       "keys",
       ...args,
@@ -107,7 +109,12 @@ async function findMember(
   agent: AgentProcess,
   name: string,
 ): Promise<{ status: string; tags: Record<string, string> } | undefined> {
-  const result = await workspace.run(["members", "--json", ...agent.address]);
+  const result = await workspace.run([
+    "cluster",
+    "members",
+    "--json",
+    ...agent.address,
+  ]);
   if (result.code !== 0) return undefined;
   const { members } = JSON.parse(result.stdout);
   return members.find((candidate: { name: string }) => candidate.name === name);

@@ -44,9 +44,9 @@ testWith(
       // gossip.key is out of date after this rotation.
       await machines.run(
         "log1",
-        `proglog gossip keys add > new.key
-        proglog gossip keys use - < new.key
-        proglog gossip keys remove - < .proglog/gossip.key`,
+        `proglog cluster gossip keys add > new.key
+        proglog cluster gossip keys use - < new.key
+        proglog cluster gossip keys remove - < .proglog/gossip.key`,
       );
       assert.doesNotMatch(
         await follow(machines, third),

@@ -207,10 +207,10 @@ testWith(
             for (
               const command of [
                 "status log2b",
-                "servers",
-                "members",
-                "transfer-leader --to log2b",
-                "remove log2b --force --dry-run",
+                "cluster servers",
+                "cluster members",
+                "cluster transfer-leader --to log2b",
+                "cluster remove log2b --force --dry-run",
               ]
             ) {
               const output = await machines.run("log1", `proglog ${command}`);
@@ -266,10 +266,10 @@ testWith(
       );
       await untilVoters(["log1 [fd00::1]:8400"]);
       for (
-        const [name, seed] of [["log2", "[fd00::1]:8401"], [
-          "log3",
-          "log1.example.net:8401",
-        ]]
+        const [name, seed] of [
+          ["log2", "[fd00::1]:8401"],
+          ["log3", "log1.example.net:8401"],
+        ]
       ) {
         await copyCertificates(name);
         machines.start(name, `proglog agent --join ${seed}`);

@@ -26,7 +26,7 @@ Deno.test("health names waiting Kafka clients and --kafka-defaults, and still su
       maxWaitMs: round < 2 ? 5_100 : 0,
     });
   }
-  const { code, out } = await cluster.run(["health"]);
+  const { code, out } = await cluster.run(["status", "--check"]);
   assert.equal(code, 0, out);
   assert.match(
     out,
@@ -42,5 +42,5 @@ Deno.test("health names waiting Kafka clients and --kafka-defaults, and still su
   );
   await producer.abort();
   await cluster.create("missing");
-  assert.doesNotMatch((await cluster.run(["health"])).out, /Kafka/);
+  assert.doesNotMatch((await cluster.run(["status", "--check"])).out, /Kafka/);
 });

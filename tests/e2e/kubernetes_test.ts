@@ -58,7 +58,7 @@ async function operate(kubernetes: Kubernetes): Promise<void> {
   await untilVoters(kubernetes);
   await kubernetes.install({ replicas: 3 });
   for (const name of PODS.slice(3)) {
-    await kubernetes.run("remove", name, "--yes");
+    await kubernetes.run("cluster", "remove", name, "--yes");
   }
   await untilVoters(kubernetes);
   // Drain all machines at once. The disruption budget allows only one eviction.
@@ -84,7 +84,7 @@ async function operate(kubernetes: Kubernetes): Promise<void> {
 
 /** Checks that kcat reaches the leader's pod by way of the client service. */
 async function checkKafka(kubernetes: Kubernetes): Promise<void> {
-  await kubernetes.run("logs", "create", "events");
+  await kubernetes.run("topics", "create", "events");
   const kcat = [
     "kcat -b proglog.default:9092 -t events -X security.protocol=ssl",
     "-X ssl.endpoint.identification.algorithm=https",

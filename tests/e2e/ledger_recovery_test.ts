@@ -133,17 +133,18 @@ Deno.test("a trim of the ledger gets a node past damage that has no copy", () =>
     await writeFile(path, bytes);
     await rm(path.replace(/segment$/, "index"), { force: true });
     await cluster.launch(NODE);
-    await cluster.run("trim", "--before", "latest", "--yes");
-    const output = await cluster.run(
+    const empty = ["--partition", "0", "--before", "latest", "--yes"];
+    await cluster.run("topics", "trim", "default", ...empty);
+    const output = await cluster.run("topics", "trim", "mail", ...empty);
+    assert.match(output, /proglog topics trim :ledger\/2 --before TIME/);
+    await cluster.run(
+      "topics",
       "trim",
-      "--yes",
-      "--log",
-      "mail",
+      ":ledger/2",
       "--before",
-      "latest",
+      "now",
+      "--yes",
     );
-    assert.match(output, /proglog trim --log :ledger\/2 --before TIME/);
-    await cluster.run("trim", "--log", ":ledger/2", "--before", "now", "--yes");
     await cluster.agent(NODE).untilLogged("dropped damaged entries");
     assert.ok(!await sendKeyed(connect(), "mail", "new"));
   }, { args: ["--segment-bytes-max", "1MiB"] }));

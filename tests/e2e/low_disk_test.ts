@@ -63,7 +63,10 @@ Deno.test("an agent that is low on disk space rejects records with a clear error
       ["produce", "d", ...agent.address],
       DISK_FULL,
     );
-    assert.equal((await run("trim", "--before", "1", "--yes")).code, 0);
+    assert.equal(
+      (await run("topics", "trim", "default", "--before", "1", "--yes")).code,
+      0,
+    );
     assert.equal(
       (await run("consume", "--offset", "earliest")).stdout,
       "b\nc\n",

@@ -112,7 +112,12 @@ Deno.test("the health check and client commands work without TLS (defect 10)", a
       "the agent is healthy",
       async () => await checkHealth({ port: agent.rpcPort }) === SERVING,
     );
-    const commands = [["produce", "x"], ["consume"], ["servers"], ["status"]];
+    const commands = [
+      ["produce", "x"],
+      ["consume"],
+      ["cluster", "servers"],
+      ["status"],
+    ];
     for (const args of commands) {
       await run(workspace, [...args, "--insecure", ...agent.address]);
     }

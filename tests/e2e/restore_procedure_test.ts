@@ -34,13 +34,13 @@ Deno.test("docs/reference/disaster_recovery.md: a restore keeps its packs and re
     const countHolds = () =>
       listFiles(workspace.path("archive"), "*/owner/hold-*").length;
     await enableArchive(cluster, archive);
-    await runStorage(cluster, "set", "--backup-every", "100ms");
+    await runStorage(cluster, "backup", "set", "--backup-every", "100ms");
     await using ledger = await Ledger.start(cluster);
     for (const log of ["debits", "credits"]) {
-      await cluster.run("logs", "set", log, "--retention-age", "1d");
+      await cluster.run("topics", "set", log, "--retention-age", "1d");
     }
     await cluster.run("produce", "old");
-    await runStorage(cluster, "pack");
+    await runStorage(cluster, "cluster", "pack");
     const finishTransfer = await ledger.open();
     await untilBackedUp(cluster);
 
@@ -50,7 +50,11 @@ Deno.test("docs/reference/disaster_recovery.md: a restore keeps its packs and re
     await cluster.launch("node-1", ["--retention-age", "1s"]);
     assert.equal(await finishTransfer(), false);
     await until("health names the paused log", async () => {
-      const { stdout } = await workspace.run(["health", ...cluster.addresses]);
+      const { stdout } = await workspace.run([
+        "status",
+        "--check",
+        ...cluster.addresses,
+      ]);
       return stdout.includes("paused the retention of topic default:");
     });
     assert.equal(await cluster.run("consume"), "old\n");

@@ -148,7 +148,9 @@ Deno.test("a stream survives a leader transfer, a killed agent and a lost majori
       };
       await Promise.all([write(), event.finally(() => left = 3)]);
     };
-    await writeDuring(cluster.run("transfer-leader", "--to", second));
+    await writeDuring(
+      cluster.run("cluster", "transfer-leader", "--to", second),
+    );
     // So far the store has used the first agent, and the second agent is the
     // leader.
     await writeDuring(cluster.agent(first).stop("SIGKILL"));

@@ -90,7 +90,14 @@ Deno.test("disaster_recovery.md,  Damage: a repair keeps a transaction open, and
     await cluster.agent(NODE).stop("SIGKILL");
     await damageFirstCommand(paths.DATA);
     await cluster.launch(NODE);
-    const trim = ["trim", "--before", `${PADDING_COUNT}`, "--yes"];
+    const trim = [
+      "topics",
+      "trim",
+      "default",
+      "--before",
+      `${PADDING_COUNT}`,
+      "--yes",
+    ];
     assert.match(
       await cluster.run(...trim, "--dry-run"),
       /stop the consumers first/,
@@ -98,8 +105,8 @@ Deno.test("disaster_recovery.md,  Damage: a repair keeps a transaction open, and
     await cluster.run(...trim);
     for (const log of [DEBITS, CREDITS]) {
       await cluster.run(
+        "topics",
         "trim",
-        "--log",
         log,
         "--before",
         intactOffset,
@@ -121,7 +128,7 @@ for (const home of ["on disk", "in an archive"]) {
       const isArchived = home === "in an archive";
       if (isArchived) await enableArchive(cluster, directoryArchive(workspace));
       await using ledger = await Ledger.start(cluster);
-      await cluster.run("storage", "pack");
+      await cluster.run("cluster", "pack");
       const packs = isArchived
         ? listFiles(workspace.path("archive"), "*/packs/*")
         : listFiles(cluster.dataDirectory(NODE), PACKS);
@@ -147,7 +154,7 @@ for (const home of ["on disk", "in an archive"]) {
       await assertFenced(ledger, finish);
       const end = Math.max(...loss.lost.map(({ end_offset }) => end_offset));
       for (const log of [DEBITS, CREDITS]) {
-        await cluster.run("trim", "--log", log, "--before", `${end}`, "--yes");
+        await cluster.run("topics", "trim", log, "--before", `${end}`, "--yes");
       }
       await ledger.check({ mayLose: true });
     }));

@@ -51,7 +51,7 @@ const SECTIONS: Record<
     await cluster.agent(name).untilLogged("this node has stopped serving");
     await restartEmpty(cluster, name, ["--join", cluster.seed(leader)]);
     await cluster.untilFollows(name, cluster.others(name));
-    await cluster.run("health", "--wait", "--timeout", "60s");
+    await cluster.run("status", "--check", "--wait", "--timeout", "60s");
   },
   "Add, replace, move": async (cluster, run) => {
     const leader = await cluster.leader();
@@ -64,7 +64,7 @@ Deno.test("docs/runbook.md: routine procedures keep every transaction", (t) =>
   Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, { hasKafka: true });
     await using ledger = await Ledger.start(cluster);
-    await cluster.run("storage", "pack");
+    await cluster.run("cluster", "pack");
     for (const [heading, test] of Object.entries(SECTIONS)) {
       const run: Run = async (
         start,

@@ -94,7 +94,7 @@ Deno.test("docs/runbook.md: every command has the documented effect", async (t) 
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, { hasKafka: true });
     await using ledger = await Ledger.start(cluster);
-    await cluster.run("logs", "create", LOG);
+    await cluster.run("topics", "create", LOG);
     for (const log of [LOG, "default"]) {
       const values = ["produce", "a", "b", "c", "--log", log];
       assert.equal(await cluster.run(...values), "0..2\n");
@@ -151,7 +151,11 @@ async function checkNoLeader(cluster: Cluster, run: Run): Promise<void> {
   const [first = "", ...others] = cluster.names;
   for (const name of others) await cluster.agent(name).stop("SIGKILL");
   assert.equal(await run({}, { at: first }), "a\nb\nc\n");
-  const health = await cluster.workspace.run(["health", ...cluster.addresses]);
+  const health = await cluster.workspace.run([
+    "status",
+    "--check",
+    ...cluster.addresses,
+  ]);
   assert.equal(health.code, 1, health.stdout);
   assert.match(health.stdout, new RegExp(`unreachable: ${others.join(", ")}`));
   for (const name of others) await cluster.launch(name);

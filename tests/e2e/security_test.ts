@@ -14,6 +14,7 @@ Deno.test("a client with no certificate, a foreign one or an expired one is reje
     await workspace.run(["certs", "init"], { env: other });
 
     const foreignClient = await workspace.run([
+      "cluster",
       "servers",
       ...agent.address,
       "--tls-ca-file",
@@ -23,13 +24,18 @@ Deno.test("a client with no certificate, a foreign one or an expired one is reje
     assert.match(foreignClient.stderr, /certificate/);
     await agent.untilLogged("refused a connection");
 
-    const foreignCa = await workspace.run(["servers", ...agent.address], {
+    const foreignCa = await workspace.run([
+      "cluster",
+      "servers",
+      ...agent.address,
+    ], {
       env: other,
     });
     assert.equal(foreignCa.code, 1);
     assert.match(foreignCa.stderr, /authority|signed|trust/);
 
     const plain = await workspace.run([
+      "cluster",
       "servers",
       "--insecure",
       ...agent.address,
@@ -43,6 +49,7 @@ Deno.test("a client with no certificate, a foreign one or an expired one is reje
       nowMs: Date.now() - 2 * DAY_MS,
     });
     const expired = await workspace.run([
+      "cluster",
       "servers",
       ...agent.address,
       "--tls-cert-file",
@@ -53,7 +60,7 @@ Deno.test("a client with no certificate, a foreign one or an expired one is reje
     assert.equal(expired.code, 1);
     assert.match(expired.stderr, /expired|certificate/);
 
-    const alive = await workspace.run(["servers", ...agent.address]);
+    const alive = await workspace.run(["cluster", "servers", ...agent.address]);
     assert.equal(alive.code, 0, alive.stderr);
   });
 });
@@ -89,11 +96,15 @@ Deno.test("a changed policy file takes effect, and an invalid one is ignored", a
 Deno.test("new certificate files are picked up without a restart", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
-    assert.equal((await workspace.run(["servers", ...agent.address])).code, 0);
+    assert.equal(
+      (await workspace.run(["cluster", "servers", ...agent.address])).code,
+      0,
+    );
     await workspace.run(["certs", "init", "--force"]);
     await agent.untilLogged("reloaded the certificates");
     await until("the new CA is in use", async () => {
-      return (await workspace.run(["servers", ...agent.address])).code === 0;
+      return (await workspace.run(["cluster", "servers", ...agent.address]))
+        .code === 0;
     });
   });
 });

@@ -96,7 +96,7 @@ async function installServices(machines: Machines): Promise<void> {
   await untilVoters(machines, INITIAL_NODES);
   assert.equal(await machines.run("log1", "proglog produce one"), "0\n");
   assert.equal(await machines.run("log2", "proglog consume"), "one\n");
-  const members = await machines.run("log1", "proglog members --json");
+  const members = await machines.run("log1", "proglog cluster members --json");
   for (const n of [1, 2, 3]) assert.ok(members.includes(`10.0.0.${n}:9092`));
 }
 

@@ -1,5 +1,5 @@
 /**
- * Tests `proglog top` and `status --watch` in a pipe and in a pseudo-terminal
+ * Tests `proglog cluster top` and `status --watch` in a pipe and in a pseudo-terminal
  * created by `script`.
  */
 import assert from "node:assert/strict";
@@ -50,6 +50,7 @@ testWith(
     await Workspace.use(async (workspace) => {
       const { address } = await workspace.agent();
       const piped = await workspace.run([
+        "cluster",
         "top",
         "--interval",
         "50ms",
@@ -61,7 +62,7 @@ testWith(
       await inTerminal(
         workspace,
         // A terminal whose size was never set.
-        { args: ["top", ...address], size: "cols 0 rows 0" },
+        { args: ["cluster", "top", ...address], size: "cols 0 rows 0" },
         (screen) => until("top has drawn", () => screen().includes("q quit")),
       );
     });
@@ -76,7 +77,7 @@ testWith(
       const agent = await workspace.agent();
       for (const log of ["a", "b", "c", "d", "e"]) {
         const { code } = await workspace.run(
-          ["logs", "create", log, ...agent.address],
+          ["topics", "create", log, ...agent.address],
         );
         assert.equal(code, 0);
       }

@@ -25,7 +25,7 @@ async function withJobs(
 ): Promise<void> {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, { count: 1 });
-    await cluster.run("logs", "create", "jobs");
+    await cluster.run("topics", "create", "jobs");
     const produce = ["produce", "--log", "jobs", ...cluster.addresses];
     const { code, stderr } = await workspace.run(produce, { stdin: lines });
     assert.equal(code, 0, stderr);
@@ -100,7 +100,14 @@ Deno.test("work finishes the running job on SIGTERM and takes no new one", async
     assert.equal((await worker.output()).code, 0);
     await untilWritten(seen, "begun ended");
     const { cursors: [cursor] } = JSON.parse(
-      await cluster.run("cursors", "--json"),
+      await cluster.run(
+        "topics",
+        "describe",
+        "jobs",
+        "--partition",
+        "0",
+        "--json",
+      ),
     );
     assert.equal(cursor.next_offset, 1);
   });
@@ -117,7 +124,14 @@ Deno.test("work terminates a command and its child processes when the job's leas
     ]);
     await untilWritten(seen, "begun");
     // Deleting the cursor deletes the queue and cancels its jobs.
-    await cluster.run("cursors", "delete", "workers", "--log", "jobs", "--yes");
+    await cluster.run(
+      "groups",
+      "delete",
+      "workers",
+      "--topic",
+      "jobs",
+      "--yes",
+    );
     await untilWritten(seen, "begun ended");
     const { code, stderr } = await worker.output();
     assert.equal(code, 1);

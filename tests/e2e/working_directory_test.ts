@@ -13,12 +13,17 @@ Deno.test("an agent packs and reloads after its working directory is deleted", (
     const cluster = await Cluster.start(workspace, {
       count: 1,
       args: () => ["--config-file", config],
-      program:
-        () => ["sh", "-c", 'cd "$0" && exec "$@"', directory, ...program()],
+      program: () => [
+        "sh",
+        "-c",
+        'cd "$0" && exec "$@"',
+        directory,
+        ...program(),
+      ],
     });
     await Deno.remove(directory);
     await cluster.run("produce", "a", "b");
-    await cluster.run("storage", "pack", "--timeout", "60s");
+    await cluster.run("cluster", "pack", "--timeout", "60s");
     assert.equal(await cluster.run("consume"), "a\nb\n");
     await Deno.writeTextFile(config, "disk-free-min: 1000TiB\n");
     const agent = cluster.agent("node-1");

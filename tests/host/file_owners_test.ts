@@ -59,9 +59,9 @@ testWith(
       const archivePath = fileURLToPath(archive.url);
       const cluster = await Cluster.start(workspace, { count: 3 });
       await enableArchive(cluster, archive);
-      await runStorage(cluster, "set", "--backup-every", "100ms");
+      await runStorage(cluster, "backup", "set", "--backup-every", "100ms");
       await cluster.run("produce", "one");
-      await runStorage(cluster, "pack");
+      await runStorage(cluster, "cluster", "pack");
       await untilBackedUp(cluster);
       await Promise.all(
         ["node-1", "node-2", "node-3"].map((name) =>
@@ -137,9 +137,10 @@ testWith(
       Deno.symlinkSync(outside, `${root}/link`);
       Deno.mkdirSync(`${root}/other`);
       Deno.chownSync(`${root}/other`, 5000, 5001);
-      const store = openOfflineStore({ url, endpoint: "", region: "" }, {
-        getEnv: () => undefined,
-      });
+      const store = openOfflineStore(
+        { url, endpoint: "", region: "" },
+        { getEnv: () => undefined },
+      );
       try {
         for (const key of ["new/a/b", "link/a", "other/a"]) {
           await store.put(key, new Uint8Array(1));

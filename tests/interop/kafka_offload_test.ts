@@ -45,9 +45,9 @@ const FAULTS: Record<
     for (const peer of [LEADER, BYSTANDER]) network.cut(FOLLOWER, peer);
   },
   "becomes the leader": ({ nodes }) =>
-    nodes.run("transfer-leader", "--to", FOLLOWER),
+    nodes.run("cluster", "transfer-leader", "--to", FOLLOWER),
   "gets a leader that does not offload": ({ nodes }) =>
-    nodes.run("transfer-leader", "--to", BYSTANDER),
+    nodes.run("cluster", "transfer-leader", "--to", BYSTANDER),
   "is behind a firewall": ({ ports }, network) =>
     network.rejectPort(FOLLOWER, ports.get(FOLLOWER)!),
 };
@@ -85,7 +85,7 @@ async function startCluster(
   });
   const { nodes } = cluster;
   if (await nodes.leader() !== LEADER) {
-    await nodes.run("transfer-leader", "--to", LEADER);
+    await nodes.run("cluster", "transfer-leader", "--to", LEADER);
   }
   return cluster;
 }

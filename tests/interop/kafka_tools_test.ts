@@ -45,7 +45,7 @@ async function runKcat(...args: Parameters<typeof tryKcat>): Promise<string> {
 
 const KCAT_STEPS: Record<string, (cluster: KafkaCluster) => Promise<void>> = {
   async "writes with each codec what kcat and proglog consume read"(cluster) {
-    await cluster.nodes.run("logs", "create", "codecs");
+    await cluster.nodes.run("topics", "create", "codecs");
     const codecs = ["gzip", "snappy", "lz4", "zstd"];
     for (const codec of codecs) {
       const { code, stderr } = await tryKcat(
@@ -68,7 +68,7 @@ const KCAT_STEPS: Record<string, (cluster: KafkaCluster) => Promise<void>> = {
   async "lists a log as a topic, and reads what proglog produce wrote"(
     cluster,
   ) {
-    await cluster.nodes.run("logs", "create", "native");
+    await cluster.nodes.run("topics", "create", "native");
     await cluster.nodes.run(
       "produce",
       "--log=native",
@@ -86,7 +86,7 @@ const KCAT_STEPS: Record<string, (cluster: KafkaCluster) => Promise<void>> = {
   },
 
   async "continues at the committed offset of its group"(cluster) {
-    await cluster.nodes.run("logs", "create", "jobs");
+    await cluster.nodes.run("topics", "create", "jobs");
     const read = [
       "-G",
       "team",
@@ -100,23 +100,23 @@ const KCAT_STEPS: Record<string, (cluster: KafkaCluster) => Promise<void>> = {
       assert.equal(await runKcat(cluster, read), stdin);
     }
     assert.match(
-      await cluster.nodes.run("cursors", "list", "--log=jobs"),
-      /kafka\/team +3 /,
+      await cluster.nodes.run("topics", "describe", "jobs", "--partition", "0"),
+      /^group team +3 /m,
     );
   },
 
   async "reads to the end of a compacted log"(cluster) {
-    await cluster.nodes.run("logs", "create", "state", "--compact");
+    await cluster.nodes.run("topics", "create", "state", "--compact");
     await runKcat(cluster, ["-P", "-t", "state", "-K", ":", "-Z"], {
       stdin: "a:1\nb:1\nc:1\nb:2\na:\n",
     });
-    await cluster.nodes.run("storage", "pack");
+    await cluster.nodes.run("cluster", "pack");
     const read = ["-C", "-t", "state", "-e", "-Z", "-f", "%o %k %s;"];
     assert.equal(await runKcat(cluster, read), "2 c 1;3 b 2;4 a NULL;");
   },
 
   async "authenticates with a token, and fails with a wrong one"(cluster) {
-    await cluster.nodes.run("logs", "create", "alice-notes");
+    await cluster.nodes.run("topics", "create", "alice-notes");
     const options = { settings: cluster.withToken(), stdin: "note\n" };
     await runKcat(cluster, ["-P", "-t", "alice-notes"], options);
     const read = ["-C", "-t", "alice-notes", "-e"];
@@ -131,10 +131,11 @@ const KCAT_STEPS: Record<string, (cluster: KafkaCluster) => Promise<void>> = {
   async "logs in with a password and each mechanism"(cluster) {
     const password = "pass,=wörd";
     await using client = clusterClient(cluster.nodes);
-    await client.access.setPassword({ subject: "alice", password }, {
-      force: true,
-    });
-    await cluster.nodes.run("logs", "create", "alice-login");
+    await client.access.setPassword(
+      { subject: "alice", password },
+      { force: true },
+    );
+    await cluster.nodes.run("topics", "create", "alice-login");
     for (const mechanism of ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]) {
       const settings = {
         ...cluster.withToken(password),
@@ -145,7 +146,7 @@ const KCAT_STEPS: Record<string, (cluster: KafkaCluster) => Promise<void>> = {
   },
 
   async "is denied a topic that the policy does not grant"(cluster) {
-    await cluster.nodes.run("logs", "create", "secret");
+    await cluster.nodes.run("topics", "create", "secret");
     const options = {
       settings: cluster.withCertificate("nobody"),
       stdin: "x\n",
@@ -211,8 +212,8 @@ module(load="imfile")
 module(load="omkafka")
 template(name="line" type="string" string="%msg%")
 input(type="imfile" file="${
-    workspace.path("app.log")
-  }" tag="app" ruleset="ship")
+  workspace.path("app.log")
+}" tag="app" ruleset="ship")
 ruleset(name="ship") {
   action(type="omkafka" topic="syslog" template="line"
     broker=${JSON.stringify(cluster.brokers)}

@@ -44,7 +44,7 @@ class LoaderFixture {
         await Deno.writeTextFile(workspace.path(name), text, { mode: 0o755 });
       }
       const fixture = new LoaderFixture(workspace, address, server);
-      await fixture.proglog(["logs", "create", "orders"]);
+      await fixture.proglog(["topics", "create", "orders"]);
       await test(fixture);
     });
   }
@@ -159,8 +159,10 @@ testWith(
       assert.ok(first > 0 && first < count, `${first} rows`);
 
       const interrupted = fixture.start();
-      await until("the loader has resumed", async () =>
-        await server.rows() > first);
+      await until(
+        "the loader has resumed",
+        async () => await server.rows() > first,
+      );
       await server.crash();
       await fixture.produce(count - 1, count);
       const { code, stderr } = await interrupted.output();
@@ -208,8 +210,8 @@ if (IS_FULL_SIZE) {
 
         // The new log is longer than the old one, so the old position would still
         // be valid.
-        await fixture.proglog(["logs", "delete", "orders", "--yes"]);
-        await fixture.proglog(["logs", "create", "orders"]);
+        await fixture.proglog(["topics", "delete", "orders", "--yes"]);
+        await fixture.proglog(["topics", "create", "orders"]);
         await fixture.produce(100, 140);
         await fixture.untilRows(70);
         assert.equal(await fixture.rows(), expectedRows(40, 100));

@@ -65,7 +65,7 @@ testWith(
           await each((bank) => bank.untilProcessed());
         }
       }
-      await runStorage(nodes, "pack");
+      await runStorage(nodes, "cluster", "pack");
       await each(async (bank) => {
         assert.equal(await bank.verify("native"), ACCOUNT_COUNT);
         assert.equal(await bank.verify("kafka"), ACCOUNT_COUNT);

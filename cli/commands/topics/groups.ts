@@ -292,11 +292,13 @@ function resetOptions() {
       "move the offsets in this topic; by default, in all in which the reader has one; if no reader has the name, a group is created",
       parseText,
     )))
-    .addOption(commandLineOnly(listOption(
-      "-p, --partition <number>",
-      "move only this partition of --topic",
-      parsePartition,
-    )));
+    .addOption(partitionsOption("move only this partition of --topic"));
+}
+
+function partitionsOption(description: string) {
+  return commandLineOnly(
+    listOption("-p, --partition <number>", description, parsePartition),
+  );
 }
 
 function deleteCommand(): AnyCommand {
@@ -308,6 +310,7 @@ function deleteCommand(): AnyCommand {
     ],
   }).argument("[group...]", "names of groups, or of one cursor or queue")
     .addOption(textOption("-t, --topic <name>", "only offsets in this topic"))
+    .addOption(partitionsOption("only the offset in this partition of --topic"))
     .addOption(kindOption());
   return addPlanOptions(addClientOptions(addOptions(command, filterOptions())))
     .action(async (names, values, cmd) => {
@@ -316,7 +319,10 @@ function deleteCommand(): AnyCommand {
         cmd.error("specify a group, --prefix, --owner or --idle");
       }
       const options = readClientOptions(cmd);
-      const { kind = "group", topic } = values;
+      const { kind = "group", topic, partition } = values;
+      if (partition !== undefined && topic === undefined) {
+        cmd.error("--partition requires --topic");
+      }
       if (names.length === 1 && Object.keys(filter).length === 1) {
         const name = names[0]!;
         const reader = await withClient(
@@ -324,8 +330,14 @@ function deleteCommand(): AnyCommand {
           (client) => findChangedReader(client, name, values),
         );
         const change = deleteCursor(reader?.name ?? toCursorName(name));
-        if (reader) return await changeCursor(cmd, change, toTarget(reader));
-        if (topic) return await changeCursor(cmd, change, { topic });
+        const only = partition && { partitions: partition };
+        if (reader) {
+          return await changeCursor(cmd, change, {
+            ...toTarget(reader),
+            ...only,
+          });
+        }
+        if (topic) return await changeCursor(cmd, change, { topic, ...only });
       } else if (topic !== undefined || kind !== "group") {
         cmd.error("--topic and --kind require one name, without other filters");
       }

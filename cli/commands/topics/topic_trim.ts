@@ -1,4 +1,5 @@
 /** `proglog topics trim`: deletes the oldest records of topics, and erases results of jobs. */
+import { isLedgerName } from "../../../core/cluster/logs/ledger_names.ts";
 import { NO_RECORDS_REMARK } from "../../../core/cluster/retention/plan.ts";
 import type {
   Plan,
@@ -78,6 +79,18 @@ export function topicTrimCommand(): AnyCommand {
         return cmd.error("required option '--before <position>' not specified");
       }
       await warnIfBackupStalled(readClientOptions(cmd));
+      if (names.some(isLedgerName)) {
+        if (
+          names.length > 1 || partition !== undefined || eraseResults ||
+          "prefix" in values
+        ) {
+          cmd.error(
+            "trim a ledger alone, without --partition or --erase-results",
+          );
+        }
+        await trimLog(cmd, names[0]!, before);
+        return;
+      }
       const isTime = before === "latest" || before instanceof Date;
       if (!isTime || partition !== undefined) {
         const planErasure = eraseResults

@@ -60,7 +60,7 @@ export function addTransactionRemarks(
   );
   if (isSkippingCommands && owner !== undefined) {
     remarks.push(
-      `its keys, job IDs, results and schedules may also need a trim: \`proglog trim --log ${
+      `its keys, job IDs, results and schedules may also need a trim: \`proglog topics trim ${
         ledgerName(owner.logId)
       } --before TIME\``,
     );

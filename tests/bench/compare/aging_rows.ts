@@ -203,8 +203,12 @@ export function segmentDeletion(): Row {
   return {
     setup: {
       nodes: 1,
-      flags:
-        () => ["--segment-bytes-max", `${segmentMib}MiB`, "--scrub-rate", "0"],
+      flags: () => [
+        "--segment-bytes-max",
+        `${segmentMib}MiB`,
+        "--scrub-rate",
+        "0",
+      ],
     },
     metric: "read_percent",
     rounds: 3,
@@ -224,7 +228,7 @@ export function segmentDeletion(): Row {
       const getStoredBytes = () => sumFileSizes(dataDirectory, SEGMENTS);
       const [storedBytes, readBytes] = [getStoredBytes(), countReadBytes(pids)];
       await deployment.runCommand(
-        ...`trim --log ${log}0 --before latest --yes`.split(" "),
+        ...`topics trim ${log}0 --partition 0 --before latest --yes`.split(" "),
       );
       await until(
         "the segments are deleted",

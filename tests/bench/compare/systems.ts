@@ -324,7 +324,7 @@ export class Deployment {
 
   /** Packs all records of proglog, and waits for the merges that follow. */
   async pack(): Promise<void> {
-    await this.runCommand("storage", "pack");
+    await this.runCommand("cluster", "pack");
     await waitUntilIdle(this.pids);
   }
 
@@ -332,8 +332,8 @@ export class Deployment {
   async enableArchive(): Promise<void> {
     const path = join(this.#nodes[0]!.directory, "archive");
     await Deno.mkdir(path);
-    await this.runCommand("storage", "enable", "--archive", `file://${path}`);
-    await this.runCommand("storage", "set", "--archive-keep", "30s", "--yes");
+    await this.runCommand("backup", "enable", "--archive", `file://${path}`);
+    await this.runCommand("backup", "set", "--archive-keep", "30s", "--yes");
   }
 
   /** Runs a command of proglog's executable against the first node. */

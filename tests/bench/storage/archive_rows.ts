@@ -132,7 +132,7 @@ export async function measureRead(
   await using client = connect(cluster);
   const log = GeneratedLog.random("default", VALUE_BYTES);
   await log.append(client, 1_000 * MB * scale);
-  await runStorage(cluster, "pack");
+  await runStorage(cluster, "cluster", "pack");
   await untilBackedUp(cluster);
   const agent = await restartAgent(cluster);
   const localBytes = sumFileSizes(cluster.dataDirectory(name), "groups/**");
@@ -179,7 +179,7 @@ export async function measureTinyLogs(
   const countPuts = async () => {
     await untilBackedUp(cluster);
     const before = proxy.putCount();
-    await runStorage(cluster, "pack");
+    await runStorage(cluster, "cluster", "pack");
     assert.ok(proxy.putCount() > before, "the proxy saw no PUT");
     return proxy.putCount() - before;
   };

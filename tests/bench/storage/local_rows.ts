@@ -42,7 +42,7 @@ export async function measureAmplification(
   await client.logs.create(kept.name);
   await client.logs.create(busy.name, { retentionBytes: mib(8) });
   await kept.append(client, mib(500));
-  await runStorage(cluster, "pack");
+  await runStorage(cluster, "cluster", "pack");
 
   const leader = await cluster.leader();
   const before = await readCounters(cluster, leader);

@@ -66,7 +66,7 @@ export function connect(cluster: Cluster): ProglogClient {
 
 /**
  * Packs all records and erases the deleted ones. It polls more often than
- * `proglog storage pack`, so that its duration is that of the work.
+ * `proglog cluster pack`, so that its duration is that of the work.
  */
 export async function packAll(client: ProglogClient): Promise<void> {
   const { erasureIndex } = await client.storage.erase();

@@ -141,7 +141,7 @@ const CASES = {
 };
 
 for (const [name, { fields, text }] of Object.entries(CASES)) {
-  Deno.test(`summarizeHealth() agrees with proglog health on ${name}`, () => {
+  Deno.test(`summarizeHealth() agrees with proglog status --check on ${name}`, () => {
     const status = createStatus(fields);
     const snapshot = { leader: "a", nodes: [{ name: "a", status }] };
     const isHealthy = findProblems(snapshot as never, NOW_MS).length === 0;

@@ -22,17 +22,23 @@ Deno.test("InputCheck refuses a log or a cluster that was not named", async () =
     }),
   );
   const rows: Row[] = [
-    ["trim --before 1 --log ''", /--log is empty/],
-    ["trim --before 1 --log a --log=", /--log is empty/],
-    ["trim --before 1 --cluster-id ''", /--cluster-id is empty/],
-    ["trim --before 1 --as --log=a", /--as takes the flag --log=a/],
-    ["trim --before 1 --as --dry-run", /--as takes the flag --dry-run/],
-    ["trim --before 1 --context other", /PROGLOG_ADDR overrides/],
-    ["trim --before 1", /PROGLOG_LOG is empty/, { PROGLOG_LOG: "" }],
-    ["trim --before 1", /PROGLOG_ADDR is empty/, { PROGLOG_ADDR: "" }],
-    ["trim --before 1", /pass --topic/, { PROGLOG_TOPIC: "a" }],
-    ["trim --before 1", /did you mean PROGLOG_LOG\?/, { PROGLOG_LOGG: "a" }],
-    ["logs set '' --retention-age 1ms", /<log> is empty/],
+    ["produce lost --log ''", /--log is empty/],
+    ["produce lost --log a --log=", /--log is empty/],
+    ["topics trim default --before 1 --cluster-id ''", /--cluster-id is empty/],
+    ["produce lost --as --log=a", /--as takes the flag --log=a/],
+    [
+      "topics trim default --before 1 --as --dry-run",
+      /--as takes the flag --dry-run/,
+    ],
+    [
+      "topics trim default --before 1 --context other",
+      /PROGLOG_ADDR overrides/,
+    ],
+    ["produce lost", /PROGLOG_LOG is empty/, { PROGLOG_LOG: "" }],
+    ["produce lost", /PROGLOG_ADDR is empty/, { PROGLOG_ADDR: "" }],
+    ["produce lost", /pass --topic/, { PROGLOG_TOPIC: "a" }],
+    ["produce lost", /did you mean PROGLOG_LOG\?/, { PROGLOG_LOGG: "a" }],
+    ["topics set '' --retention-age 1ms", /topic.* is empty/],
     ["produce --log '' --key k --tombstone", /--log is empty/],
   ];
   for (const [line, message, env] of rows) {
@@ -41,7 +47,7 @@ Deno.test("InputCheck refuses a log or a cluster that was not named", async () =
     assert.match(err, message);
   }
   assert.deepEqual(await cluster.values("default"), ["keep"]);
-  const named = toArgs("trim --before 1 --log default --context here --yes");
+  const named = toArgs("produce more --log default --context here");
   assert.partialDeepStrictEqual(await cluster.run(named, { PROGLOG_LOG: "" }), {
     code: 0,
     err: "",
@@ -67,8 +73,8 @@ Deno.test("InputCheck refuses input that a command would not apply", async () =>
       PROGLOG_AUTH_TOKEN: "",
     }],
     ["consume --topic a --topic b", /--topic "a" conflicts with --topic "b"/],
-    ["logs create a --compact --no-compact", /--compact conflicts with/],
-    ["logs set a --label k=1 --label j=1 --label k=2", /"k=1" conflicts/],
+    ["topics create a --compact --no-compact", /--compact conflicts with/],
+    ["topics set a --label k=1 --label j=1 --label k=2", /"k=1" conflicts/],
     ["topics ls", /"ls" looks like a command.* `proglog topics list`\?/],
     ["topics --json list", /Put the command before the options/],
   ];
@@ -87,7 +93,7 @@ Deno.test("InputCheck refuses input that a command would not apply", async () =>
     ["produce x -v", /produce did not run/],
     ["topics list ls", /^$/],
     ["topics orders", /^$/],
-    ["storage set --archive-keep 0 --yes", /^$/],
+    ["backup set --archive-keep 0 --yes", /^$/],
   ];
   for (const [line, message, env] of applied) {
     const { code, err } = await cluster.run(toArgs(line), env);
@@ -137,7 +143,7 @@ Deno.test("a usage error says what was probably meant", async () => {
     ["consume --log --topic a", /--log takes the flag --topic/],
     ["consume a", /Did you mean --topic a\?/],
     ["topics describe --topic a", /Pass the name as an argument/],
-    ["logs describe --log=a", /Pass the name as an argument/],
+    ["topics describe --log=a", /Pass the name as an argument/],
   ];
   for (const [line, message] of rows) {
     const { code, err } = await proglog(toArgs(line));

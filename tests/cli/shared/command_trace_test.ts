@@ -39,7 +39,7 @@ Deno.test("a command with --otlp-endpoint is the root span of the agent's spans"
         ...["--tls-cert-file", certFile, "--tls-key-file", keyFile],
         ...["--tls-ca-file", caFile, "--timeout", "10s"],
       ];
-      const create = ["logs", "create", "orders", ...connect];
+      const create = ["topics", "create", "orders", ...connect];
       assert.equal(await run([...create, "--otlp-endpoint", endpoint]), 0);
       await until(
         "the agent has sent its span",
@@ -47,7 +47,7 @@ Deno.test("a command with --otlp-endpoint is the root span of the agent's spans"
       );
       assert.equal(await run([...create, "--otlp-endpoint", endpoint]), 1);
       assert.equal(
-        await run(["logs", "delete", "orders", ...connect, "--yes"]),
+        await run(["topics", "delete", "orders", ...connect, "--yes"]),
         0,
       );
     });
@@ -56,7 +56,7 @@ Deno.test("a command with --otlp-endpoint is the root span of the agent's spans"
     Deno.removeSync(directory, { recursive: true });
   }
 
-  const [commandSpan, failed, ...more] = find("proglog logs create");
+  const [commandSpan, failed, ...more] = find("proglog topics create");
   assert.ok(commandSpan && failed);
   assert.deepEqual(more, []);
   assert.equal(commandSpan.parentSpanId, "");
@@ -72,7 +72,7 @@ Deno.test("a command with --otlp-endpoint is the root span of the agent's spans"
   assert.equal(served?.name, name);
   assert.equal(served.node, "only");
   assert.deepEqual(
-    find("proglog logs delete"),
+    find("proglog topics delete"),
     [],
     "a command without --otlp-endpoint is not traced",
   );

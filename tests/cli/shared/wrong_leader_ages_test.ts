@@ -60,15 +60,14 @@ Deno.test("listings do not count the error of the leader's clock as age", () =>
       "groups",
       "groups describe mail",
       "status",
-      "cursors",
-      "logs describe mail",
+      "topics describe mail --partition 0",
     ];
     for (const line of listings) {
       const { out } = await run(line);
       const rows = out.split("\n").filter((row) => /mail|^lag/.test(row));
       assert.doesNotMatch(rows.join("\n"), /\b3 d(?! ahead)/, line);
     }
-    for (const line of ["topics list", "topics describe mail", "logs list"]) {
+    for (const line of ["topics list", "topics describe mail"]) {
       assert.match((await run(line)).err, /ages may be wrong, because a leads/);
     }
     assert.match(

@@ -17,6 +17,6 @@ export const event: Event = {
     await cluster.stop();
     await cluster.wipe();
     await cluster.start();
-    await runCommand(["restore", file], { addrs, directory });
+    await runCommand(["backup", "restore", file], { addrs, directory });
   },
 };

@@ -87,7 +87,7 @@ export class Cluster {
   /** Moves all records into packs, and compacts the logs that ask for it. */
   async pack(): Promise<void> {
     const { directory, directAddrs: addrs } = this;
-    await runCommand(["storage", "pack"], { addrs, directory });
+    await runCommand(["cluster", "pack"], { addrs, directory });
     assert.notDeepEqual(listFiles(directory, `*/data/${PACKS}`), []);
   }
 

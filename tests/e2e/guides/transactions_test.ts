@@ -24,7 +24,7 @@ Deno.test("docs/transactions.md: the commands print what the page shows", () =>
 
 Deno.test("docs/reference/jobs.md: the increment example adds one", async () => {
   await using cluster = await TestCluster.start();
-  await cluster.run(["logs", "create", "stock", "--compact"]);
+  await cluster.run(["topics", "create", "stock", "--compact"]);
   await cluster.client.produce({ key: "sold", value: "4" }, { log: "stock" });
   const { code } = (await readCodeBlocks("docs/reference/jobs.md"))
     .find(({ name }) => name === "increment")!;
@@ -41,9 +41,10 @@ Deno.test("docs/transactions.md: concurrent runs of the update example lose no i
     partitionCount: 3,
     configs: { "cleanup.policy": "compact" },
   });
-  await client.topic("stock").produce({ key: "sold", value: "4" }, {
-    partition: 2,
-  });
+  await client.topic("stock").produce(
+    { key: "sold", value: "4" },
+    { partition: 2 },
+  );
   const { code } = BLOCKS.find(({ name }) => name === "update")!;
   const example = new Function("client", `return (async () => {${code}})()`);
   await Promise.all(Array.from({ length: 8 }, () => example(client)));

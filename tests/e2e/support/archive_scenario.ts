@@ -73,7 +73,7 @@ export async function runArchiveScenario(
     env: () => archive.env,
   });
   await enableArchive(cluster, archive);
-  await runStorage(cluster, "set", "--backup-every", "1s");
+  await runStorage(cluster, "backup", "set", "--backup-every", "1s");
   const scenario = new Scenario(cluster, options);
   await step("write during faults", () => scenario.write());
   await step("read from every node", () => scenario.verifyEveryNode());
@@ -133,7 +133,7 @@ class Scenario {
     await Promise.all(cluster.names.map(async (name) => {
       for (const log of this.#logs) await log.verify(cluster.address(name));
     }));
-    await runStorage(cluster, "verify");
+    await runStorage(cluster, "backup", "verify");
   }
 
   /** Replaces the cluster with one that is restored from the archive. */
@@ -217,7 +217,7 @@ class Scenario {
     const cluster = this.#cluster;
     const hasRoom = (name: string) =>
       sumFileSizes(cluster.dataDirectory(name), SEGMENTS) <
-        this.#options.diskBytes / 2;
+      this.#options.diskBytes / 2;
     await until(
       "every node has dropped its old segments",
       () => cluster.names.every(hasRoom),

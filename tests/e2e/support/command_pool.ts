@@ -22,13 +22,14 @@ export interface CommandResult {
 const WORKER_MODULE = new URL("command_worker.ts", import.meta.url);
 
 /** The commands that serve, start child processes, or measure their own process. */
-const PROCESS_COMMANDS = ["agent", "bench", "console", "dev", "doctor", "work"];
+const PROCESS_COMMANDS = ["agent", "console", "dev", "work"];
 /** The arguments with which a command uses the descriptors of its process. */
 const PROCESS_ARGUMENT = /^(--exec|--config-file|-$|\/dev\/)/;
 
 /** Reports whether a command line needs a process of its own. */
 export function needsProcess(args: readonly string[]): boolean {
   return PROCESS_COMMANDS.includes(args[0] ?? "") ||
+    (args[0] === "doctor" && args[1] !== "history") ||
     (args[0] === "cluster" && args[1] === "bench") ||
     args.some((arg) => PROCESS_ARGUMENT.test(arg));
 }

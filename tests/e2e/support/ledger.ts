@@ -44,7 +44,7 @@ export class Ledger implements AsyncDisposable {
   /** Creates the logs, and returns once transfers have committed and aborted. */
   static async start(target: LedgerTarget): Promise<Ledger> {
     for (const log of [DEBITS, CREDITS]) {
-      await target.run("logs", "create", log);
+      await target.run("topics", "create", log);
     }
     const ledger = new Ledger(target);
     ledger.#running = ledger.#run().catch((error) => {

@@ -1,6 +1,6 @@
 /**
  * Sets up small disks and archives for a cluster of agent processes, runs
- * `proglog storage`, and inspects the files that the agents keep.
+ * the commands on packs and the archive, and inspects the files that the agents keep.
  */
 import assert from "node:assert/strict";
 import { globSync, statSync } from "node:fs";
@@ -67,8 +67,8 @@ export async function mountSmallDisks(
 }
 
 /**
- * Runs `proglog storage` in this process, asserts that it succeeds, and returns
- * its output. Calls must not overlap.
+ * Runs a command on packs or the archive in this process, asserts that it succeeds, and
+ * returns its output. Calls must not overlap.
  */
 export async function runStorage(
   cluster: Cluster,
@@ -77,10 +77,10 @@ export async function runStorage(
   const env = { CONFIG_DIR: cluster.workspace.path("config") };
   const timeout = ["--timeout", `${STORAGE_TIMEOUT_MS}ms`];
   const { code, out, err } = await proglog(
-    ["storage", ...args, ...timeout, ...cluster.addresses],
+    [...args, ...timeout, ...cluster.addresses],
     { env },
   );
-  assert.equal(code, 0, `storage ${args.join(" ")}: ${out}${err}`);
+  assert.equal(code, 0, `${args.join(" ")}: ${out}${err}`);
   return out;
 }
 
@@ -89,13 +89,15 @@ export async function enableArchive(
   cluster: Cluster,
   { url, flags }: TestArchive,
 ): Promise<void> {
-  await runStorage(cluster, "enable", "--archive", url, ...flags);
+  await runStorage(cluster, "backup", "enable", "--archive", url, ...flags);
 }
 
 /** Waits until the archive has every entry that is committed now. */
 export async function untilBackedUp(cluster: Cluster): Promise<void> {
   await until("the archive has all entries", async () => {
-    const status = JSON.parse(await runStorage(cluster, "status", "--json"));
+    const status = JSON.parse(
+      await runStorage(cluster, "backup", "status", "--json"),
+    );
     const leader = status.nodes.find(({ role }) => role === "leader");
     const backup = leader?.storage?.backup;
     return Number(backup?.backed_up_index) > 0 &&
@@ -121,7 +123,14 @@ export async function restoreNode(
   { url, flags, env }: TestArchive,
 ): Promise<void> {
   const { code, stderr } = await cluster.workspace.run(
-    ["restore", url, ...flags, "--data-dir", cluster.dataDirectory(name)],
+    [
+      "backup",
+      "restore",
+      url,
+      ...flags,
+      "--data-dir",
+      cluster.dataDirectory(name),
+    ],
     { env },
   );
   assert.equal(code, 0, stderr);

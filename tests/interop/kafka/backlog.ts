@@ -48,7 +48,7 @@ export async function runBacklog(
     { settings, topic: name as keyof typeof SEND_BACKLOG, count }
   ));
   for (const { topic } of loads) {
-    await cluster.nodes.run("logs", "create", topic);
+    await cluster.nodes.run("topics", "create", topic);
   }
   machine.set({ syncMs });
   await Promise.all(loads.map((load) => SEND_BACKLOG[load.topic](load)));

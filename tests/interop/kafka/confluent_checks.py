@@ -242,7 +242,7 @@ def a_compacted_topic_keeps_the_last_value_of_each_key():
     fails(KafkaError.INVALID_RECORD, lambda: produce("compacted", [{"value": b"no key"}]))
     records = [{"key": b"%d" % (n % 3), "value": b"%d" % n} for n in range(100)]
     produce("compacted", [{"key": b"first", "value": b"kept"}, *records, {"key": b"0", "value": None}])
-    proglog("storage", "pack")
+    proglog("cluster", "pack")
     equal(
         [(m.offset(), m.key(), m.value()) for m in read("compacted")],
         [(0, b"first", b"kept"), (98, b"1", b"97"), (99, b"2", b"98"), (101, b"0", None)],

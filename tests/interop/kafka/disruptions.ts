@@ -33,8 +33,8 @@ export async function flapLeader(
   untilProgress: ProgressWait,
 ): Promise<void> {
   const leader = await nodes.leader();
-  await nodes.run("transfer-leader");
-  await nodes.run("transfer-leader", "--to", leader);
+  await nodes.run("cluster", "transfer-leader");
+  await nodes.run("cluster", "transfer-leader", "--to", leader);
   await untilProgress(`the return of ${leader}`);
 }
 

@@ -206,7 +206,7 @@ const CHECKS = {
     const configEntries = [{ name: "cleanup.policy", value: "compact" }];
     await create(topic, { configEntries });
     await send(topic, [..."abbbcb"].map((key) => ({ key, value: key })));
-    await proglog("storage", "pack");
+    await proglog("cluster", "pack");
     const messages = await read(topic, 3);
     assert.deepEqual(messages.map(({ offset }) => offset), ["0", "4", "5"]);
   },

@@ -114,7 +114,7 @@ export async function runRestarts(
     // The nodes lead in turn.
     const next = nodes.names.indexOf(await nodes.leader()) + 1;
     const name = nodes.names[next % nodes.names.length]!;
-    await nodes.run("transfer-leader", "--to", name);
+    await nodes.run("cluster", "transfer-leader", "--to", name);
     await untilProgress();
   }
   await stopAndReport("transfer", "graceful");

@@ -137,7 +137,16 @@ Deno.test("a scrape", async (t) => {
     await group.commit("sales", 1, member);
     await group.leave(member);
     assert.deepEqual(await readCounts(), [4, 3, 1]);
-    await cluster.run(["trim", "--log", "sales/1", "--before", "3", "--yes"]);
+    await cluster.run([
+      "topics",
+      "trim",
+      "sales",
+      "-p",
+      "1",
+      "--before",
+      "3",
+      "--yes",
+    ]);
     assert.deepEqual(await readCounts(), [1, 0, 0]);
     await client.topics.delete("sales");
     assert.deepEqual(await read("lag_records"), [undefined]);

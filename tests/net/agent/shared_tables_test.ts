@@ -124,7 +124,10 @@ Deno.test("usage and the table metrics count the idempotency keys below feature 
   withTenants({ featureLevelPin: 13 }, async ({ filler, run, scrape }) => {
     const appends = [{ log: "default", records: [{ value: "job" }] }];
     await filler.client.transact({ idempotencyKey: "k", appends });
-    assert.match((await run("usage")).out, /idempotency_keys\D+1\D+100,?000/);
+    assert.match(
+      (await run("cluster usage")).out,
+      /idempotency_keys\D+1\D+100,?000/,
+    );
     assert.match(
       await scrape(),
       /^proglog_table_entries\{table="idempotency_keys"\} 1$/m,
@@ -216,11 +219,10 @@ Deno.test("concurrent requests for the last entry of a quota all succeed", () =>
 
 Deno.test("a subject at its quotas commits its existing offsets, and cannot join a new group", () =>
   withTenants({
-    limits: [{ subject: "*", resource: "cursors", max: 1 }, {
-      subject: "*",
-      resource: "groups",
-      max: 1,
-    }],
+    limits: [
+      { subject: "*", resource: "cursors", max: 1 },
+      { subject: "*", resource: "groups", max: 1 },
+    ],
   }, async ({ filler }) => {
     await filler.client.logs.create("new");
     assert.deepEqual(await commit(filler, "g"), [NONE]);
@@ -233,10 +235,10 @@ Deno.test("a subject at its quotas commits its existing offsets, and cannot join
       7,
     );
     for (
-      const [groupId, expected] of [["h", POLICY_VIOLATION], [
-        "g",
-        NONE,
-      ]] as const
+      const [groupId, expected] of [
+        ["h", POLICY_VIOLATION],
+        ["g", NONE],
+      ] as const
     ) {
       const { errorCode } = await filler.kafka.request(JOIN_GROUP, 3, {
         groupId,
@@ -288,7 +290,7 @@ Deno.test("a dead job that cannot be stored is reported until the headroom is av
   withTenants(
     { tableLimits: { logs: 1 } },
     async ({ other: { client }, run, scrape, lines }) => {
-      assert.equal((await run("feature-level pin 6")).code, 0);
+      assert.equal((await run("cluster feature-level pin 6")).code, 0);
       await createJob(client);
       await client.queues.discardJobs({ ...MAIL, offsets: [0] });
       const worker = new TestWorker(client);
@@ -296,7 +298,9 @@ Deno.test("a dead job that cannot be stored is reported until the headroom is av
         "the write has failed",
         async () => (await worker.info()).unwrittenLetters?.count === 1,
       );
-      for (const command of ["queues", "queues failures jobs", "health"]) {
+      for (
+        const command of ["queues", "queues failures jobs", "status --check"]
+      ) {
         const { out, err } = await run(command);
         assert.match(
           out + err,
@@ -313,7 +317,7 @@ Deno.test("a dead job that cannot be stored is reported until the headroom is av
           .length,
         1,
       );
-      await run("feature-level unpin");
+      await run("cluster feature-level unpin");
       await until(
         "the job is finished",
         async () => (await worker.info()).open === 0,
@@ -330,9 +334,12 @@ Deno.test("status, usage and the metrics show the memory budget and its pools", 
       (await run("status only")).out,
       /of a budget of 1\.1 GB, set by the option/,
     );
-    assert.match((await run("usage")).out, /^MEMORY OF.*\nonly .* 1\.1 GB/m);
+    assert.match(
+      (await run("cluster usage")).out,
+      /^MEMORY OF.*\nonly .* 1\.1 GB/m,
+    );
     assert.partialDeepStrictEqual(
-      JSON.parse((await run("usage --json")).out).memory,
+      JSON.parse((await run("cluster usage --json")).out).memory,
       [{
         limit_bytes: 2 ** 30,
         pools: [{ name: "jobs", used_bytes: 0, limit_bytes: 2 ** 27 }],
@@ -350,10 +357,13 @@ Deno.test("usage, health and doctor name the holder of a table that is 80% full"
     limits: [{ subject: "root", resource: "logs", max: 1 }],
   }, async ({ filler, run }) => {
     await filler.client.topics.create("t", { partitionCount: 15 });
-    assert.doesNotMatch((await run("health")).out, /limit/);
-    await run("logs create a");
+    assert.doesNotMatch((await run("status --check")).out, /limit/);
+    await run("topics create a");
     const finding = /uses 80% of the limit of 20 partitions: nobody holds 15/;
-    for (const [command, exitCode] of [["health", 3], ["health --wait", 0]]) {
+    for (const [command, exitCode] of [
+      ["status --check", 3],
+      ["status --check --wait", 0],
+    ]) {
       const { code, out } = await run(command);
       assert.match(out, finding);
       assert.equal(code, exitCode, out);
@@ -362,22 +372,22 @@ Deno.test("usage, health and doctor name the holder of a table that is 80% full"
     assert.match(doctor.out, finding);
     assert.match(doctor.out, /user root: holds 1 of its quota of 1 /);
     assert.match(
-      (await run("usage")).out,
+      (await run("cluster usage")).out,
       /^producer_requests +\d+ +1280000 +0% +0$/m,
     );
     assert.match(
-      (await run("usage")).out,
+      (await run("cluster usage")).out,
       /^logs +16 +20 +80%\n +nobody +15 +- +-\n +root +1 +1 +100%$/m,
     );
     assert.partialDeepStrictEqual(
-      JSON.parse((await run("usage --json")).out).tables[0],
+      JSON.parse((await run("cluster usage --json")).out).tables[0],
       {
         name: "logs",
         used: 16,
         holders: [{ subject: "nobody", used: 15, quota: null }],
       },
     );
-    const { err } = await run("logs create b");
+    const { err } = await run("topics create b");
     assert.match(err, /proglog cluster usage/);
     assert.doesNotMatch(err, /bytes-max/);
   }));
@@ -392,12 +402,12 @@ Deno.test("a backup of tables in their headroom is restored with its holders", a
     assert.equal((await run(`backup ${file}`)).code, 0);
   });
   await withTenants(options, async ({ filler, other, run }) => {
-    assert.equal((await run(`restore ${file}`)).code, 0);
+    assert.equal((await run(`backup restore ${file}`)).code, 0);
     assert.deepEqual(await readValues(other.client), ["a"]);
-    const holders = [{ subject: "nobody", used: 1 }, {
-      subject: "root",
-      used: 1,
-    }];
+    const holders = [
+      { subject: "nobody", used: 1 },
+      { subject: "root", used: 1 },
+    ];
     assert.partialDeepStrictEqual(
       (await other.client.status()).tables,
       ["logs", "cursors", "queues"].map((name) => ({ name, holders })),
@@ -491,7 +501,10 @@ function withTenants(
 
 Deno.test("health reports low memory, which does not stop a rolling upgrade", () =>
   withTenants({ memoryBudgetBytes: 1 }, async ({ run }) => {
-    for (const [command, exitCode] of [["health", 3], ["health --wait", 0]]) {
+    for (const [command, exitCode] of [
+      ["status --check", 3],
+      ["status --check --wait", 0],
+    ]) {
       const { code, out } = await run(command);
       assert.match(out, /its memory budget of 1 B/);
       assert.equal(code, exitCode, out);

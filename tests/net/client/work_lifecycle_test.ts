@@ -78,10 +78,10 @@ testWithJobs(
     assert.deepEqual([first.jobs.length, isClosed], [1, false]);
     for (const { finish } of [...first.jobs, ...second.jobs]) finish();
     await Promise.all([closing, first.ended, second.work.close()]);
-    assert.deepEqual([(await queueInfo(client)).open, second.jobs.length], [
-      0,
-      20,
-    ]);
+    assert.deepEqual(
+      [(await queueInfo(client)).open, second.jobs.length],
+      [0, 20],
+    );
   },
 );
 
@@ -106,12 +106,10 @@ testWithJobs(
     await has(1);
     await Promise.all([work.close({ timeoutMs: 10 }), ended]);
     const { open, running, failed } = await queueInfo(client);
-    assert.deepEqual([jobs[0].job.signal.aborted, open, running, failed], [
-      true,
-      1,
-      0,
-      0,
-    ]);
+    assert.deepEqual(
+      [jobs[0].job.signal.aborted, open, running, failed],
+      [true, 1, 0, 0],
+    );
   },
 );
 
@@ -191,9 +189,12 @@ testWithJobs(
       async () => (await queueInfo(client))?.open === 0,
     );
     await Promise.all([work.close(), ended]);
-    assert.deepEqual([runCount, warnings, (await queueInfo(client)).dead], [1, [
-      "lease_expired",
-    ], 0]);
+    assert.deepEqual(
+      [runCount, warnings, (await queueInfo(client)).dead],
+      [1, [
+        "lease_expired",
+      ], 0],
+    );
   },
 );
 
@@ -294,16 +295,18 @@ testWithJobs(
     }
     const file = join(directory, "backup");
     assert.equal((await run("backup", file)).code, 0);
-    assert.equal((await run("restore", file, "--log", "jobs=again")).code, 0);
+    assert.equal(
+      (await run("backup", "restore", file, "--log", "jobs=again")).code,
+      0,
+    );
     const { attemptsMax, retryMs, byKey, open, failed } = await queueInfo(
       client,
       "again",
     );
-    assert.deepEqual({ attemptsMax, retryMs, byKey, open, failed }, {
-      ...settings,
-      open: 195,
-      failed: 195,
-    });
+    assert.deepEqual(
+      { attemptsMax, retryMs, byKey, open, failed },
+      { ...settings, open: 195, failed: 195 },
+    );
     await client.queues.retry({ ...QUEUE, log: "again", offset: 388 });
     for await (const job of client.work({ ...QUEUE, log: "again" })) {
       assert.deepEqual([job.offset, job.attempt], [388, 2]);

@@ -78,9 +78,10 @@ Deno.test("GET /v1/key finds keys with reserved characters and binary keys", asy
     await client.logs.create(log, { compact: true });
     const keys = ["/a//b/", "..", "a b", "a+b", "#?&=", "%2F", "größe"];
     await client.produce(keys.map((key) => ({ key, value: key })), { log });
-    await client.produce({ key: Uint8Array.of(0, 255), value: "binary" }, {
-      log,
-    });
+    await client.produce(
+      { key: Uint8Array.of(0, 255), value: "binary" },
+      { log },
+    );
     const lookUp = (query) => http(`/v1/key/${log}?${query}`);
     for (const key of keys) {
       assert.deepEqual(await lookUp(new URLSearchParams({ key })), {
@@ -192,7 +193,8 @@ Deno.test("a dry run shows what enabling and disabling compaction would delete",
 
 Deno.test("the CLI writes, prints and copies tombstones, and gets values", async () => {
   await withClient(async ({ cli }) => {
-    const created = await cli("logs create a --compact --tombstone-age 2h");
+    await cli("topics create a --compact --tombstone-age 2h");
+    const created = await cli("topics describe a --partition 0");
     assert.match(created.out, /compaction +on, tombstone age 2 h/);
     await cli("produce --log a --key-separator :", "k:1\nempty:\nlive:2\n");
     assert.equal((await cli("produce --log a --key k --tombstone")).out, "3\n");
@@ -209,7 +211,7 @@ Deno.test("the CLI writes, prints and copies tombstones, and gets values", async
 
     const exportLog = async (name) =>
       (await cli(`consume --log ${name} --json`)).out;
-    await cli("logs create b");
+    await cli("topics create b");
     await cli("produce --log b --json-input", await exportLog("a"));
     await cli("copy --from a --to c");
     for (const name of ["a", "b", "c"]) {
@@ -234,10 +236,11 @@ Deno.test("the CLI writes, prints and copies tombstones, and gets values", async
 Deno.test("copy and restore keep tombstones, and records without a key from before compaction", async () => {
   await withClient(async ({ client, cli, directory }) => {
     await client.logs.create("a");
-    const records = ["no key", { key: "k", tombstone: true }, {
-      key: "e",
-      value: "",
-    }];
+    const records = [
+      "no key",
+      { key: "k", tombstone: true },
+      { key: "e", value: "" },
+    ];
     await client.produce(records, { log: "a" });
     await client.logs.alter("a", { compact: true });
     const checkCopy = async (client, log) => {
@@ -257,7 +260,7 @@ Deno.test("copy and restore keep tombstones, and records without a key from befo
     for (const options of ["", " --log a"]) {
       await withClient(async ({ client, cli }) => {
         const { code, err } = await cli(
-          `restore ${directory}/backup${options}`,
+          `backup restore ${directory}/backup${options}`,
         );
         assert.equal(code, 0, err);
         await checkCopy(client, "a");

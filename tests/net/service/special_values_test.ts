@@ -101,7 +101,7 @@ async function failJobs({ client }) {
 async function restore({ cli, directory }, options) {
   await cli(`backup ${directory}/backup`);
   return await withNode(undefined, async ({ cli, read }) => {
-    await cli(`restore ${directory}/backup${options}`);
+    await cli(`backup restore ${directory}/backup${options}`);
     return await read("a");
   });
 }
@@ -138,7 +138,7 @@ const PATHS = {
     await client.logs.alter("b", { compact: true });
     const superseded = createRecord("headers");
     await client.produce([superseded, ...RECORDS], { log: "b" });
-    await cli("storage pack");
+    await cli("cluster pack");
     const found = await client.get("headers", { log: "b" });
     assert.deepEqual(summarize(found), summarize(RECORDS.at(-1)));
     return await read("b");

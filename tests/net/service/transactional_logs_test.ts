@@ -125,10 +125,12 @@ testWithTopic(
     const consume = (range) =>
       Array.fromAsync(client.records({ log, ...range }), format);
     for (
-      const range of [{ start: "earliest" }, { start: "time", offset: 1 }, {
-        start: "tail",
-        offset: 2,
-      }, { start: "earliest", key: "" }]
+      const range of [
+        { start: "earliest" },
+        { start: "time", offset: 1 },
+        { start: "tail", offset: 2 },
+        { start: "earliest", key: "" },
+      ]
     ) {
       assert.deepEqual(await consume(range), ["1:a", "2:b"]);
     }
@@ -139,9 +141,10 @@ testWithTopic(
       code: "offset_out_of_range",
     });
     const { out } = await proglog([
-      "logs",
+      "topics",
       "describe",
       log,
+      "--partition=0",
       "--insecure",
       "--addr",
       address,

@@ -66,7 +66,7 @@ export function scheduleLocalDeletions(
 }
 
 /**
- * Prevents all other nodes from leading for a while, as `proglog drain` does.
+ * Prevents all other nodes from leading for a while, as `proglog cluster drain` does.
  */
 function drainOthers(cluster: ReplicaCluster, node: ReplicaNode): void {
   const everyone = new Set(cluster.nodes.keys());

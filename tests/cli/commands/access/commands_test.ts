@@ -135,12 +135,12 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
       /added/,
     );
     await expect("consume --as nobody", /users cert add/, FAILS);
-    await expect("certs register nobody", /added: certificate/);
+    await expect("users cert add nobody", /added: certificate/);
     await expect("consume --as nobody", /^x/);
-    await expect("certs revoke $D/nobody-client.pem --yes", /certificate/);
+    await expect("users cert revoke $D/nobody-client.pem --yes", /certificate/);
     await expect("consume --as nobody", /revoked/, FAILS);
-    await expect("certs revoke $D/peer.pem", /rotate-ca/, FAILS);
-    await expect("certs revoke root", /force/, FAILS);
+    await expect("users cert revoke $D/peer.pem", /rotate-ca/, FAILS);
+    await expect("users cert revoke root", /force/, FAILS);
   },
 
   async "a name selects the certificate that the cluster has registered"(
@@ -149,20 +149,20 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     const issue = async (path?: string) => {
       await expect("certs issue app", /app/);
       if (path === undefined) return;
-      await expect("certs register app", /added/);
+      await expect("users cert add app", /added/);
       Deno.renameSync(`${directory}/app-client.pem`, `${directory}/${path}`);
       Deno.removeSync(`${directory}/app-client-key.pem`);
     };
-    await expect("certs revoke app", /none is registered/, FAILS);
+    await expect("users cert revoke app", /none is registered/, FAILS);
     await issue("first.pem");
     await issue("second.pem");
-    await expect("certs revoke app", /--key-id: \w{64}, \w{64}/, FAILS);
-    await expect("certs revoke $D/first.pem --yes", /removed/);
-    await expect("certs revoke app --yes", /^removed: certificate/);
-    await expect("certs revoke app", /^(unchanged: .*revoked\n){2}/);
+    await expect("users cert revoke app", /--key-id: \w{64}, \w{64}/, FAILS);
+    await expect("users cert revoke $D/first.pem --yes", /removed/);
+    await expect("users cert revoke app --yes", /^removed: certificate/);
+    await expect("users cert revoke app", /^(unchanged: .*revoked\n){2}/);
     await issue("third.pem");
     await issue();
-    await expect("certs revoke app --yes", /^(removed: .*\n){2}/);
+    await expect("users cert revoke app --yes", /^(removed: .*\n){2}/);
   },
 
   async "describe on the cluster allows the commands that read its status"(
@@ -170,28 +170,32 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
   ) {
     const token = await expect("users create monitor", /added/);
     await expect(
-      "health",
+      "status --check",
       /access grant monitor describe:cluster/,
       withToken(token, 1),
     );
     await expect("access grant monitor describe:cluster", /added/);
     for (
       const line of [
-        "health",
+        "status --check",
         "doctor --dir $D",
         "status",
-        "usage",
-        "members",
-        "explain",
-        "feature-level",
-        "storage",
+        "cluster usage",
+        "cluster members",
+        "doctor history",
+        "cluster feature-level",
+        "backup status",
       ]
     ) {
       const { code, out, err } = await run(line, withToken(token));
       assert.equal(code, (await run(line)).code, `${line}: ${out}${err}`);
       assert.doesNotMatch(out + err, /admin:cluster|describe:cluster/);
     }
-    await expect("drain --dry-run", /admin:cluster/, withToken(token, 1));
+    await expect(
+      "cluster drain --dry-run",
+      /admin:cluster/,
+      withToken(token, 1),
+    );
   },
 
   async "an import revives no revoked token or deleted user"({ expect }) {
@@ -211,7 +215,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     await expect(line, /applied 0 changes/);
     await expect("users show old", /allow old produce:default/);
     await expect(
-      "health",
+      "status --check",
       /^healthy.*policy.csv on node .* remove lines \d+, \d+, \d+\n/s,
     );
     await expect(
@@ -224,7 +228,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     );
     await expect("consume", /^x/, withToken("secret-old"));
     for (const token of ["secret-leaked", "secret-gone"]) {
-      await expect("servers", /./, withToken(token, 1));
+      await expect("cluster servers", /./, withToken(token, 1));
     }
   },
 
@@ -358,10 +362,10 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     await expect("users", /app/, FAILS);
     await expect("users --context admin", /USER/);
     for (
-      const [PROGLOG_CONTEXT, expected] of [["", { tokenFile: path }], [
-        "admin",
-        undefined,
-      ]]
+      const [PROGLOG_CONTEXT, expected] of [
+        ["", { tokenFile: path }],
+        ["admin", undefined],
+      ]
     ) {
       const env = (name: string) =>
         ({ PROGLOG_CONFIG_DIR: directory, PROGLOG_CONTEXT })[name];

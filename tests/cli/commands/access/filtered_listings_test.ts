@@ -5,9 +5,7 @@ import { withSecureCluster } from "../../support/secure_cluster.ts";
 const NOTE = /^proglog: this list may be incomplete: /;
 const LISTINGS = [
   "topics list",
-  "logs list",
   "groups list",
-  "cursors list",
   "queues list",
   "cluster transactions list",
 ];

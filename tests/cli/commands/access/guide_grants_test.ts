@@ -50,7 +50,7 @@ Deno.test("docs/deployment.md: the operator sees everything, and may run the com
         "groups reset billing --topic orders --to earliest --kind group",
       ]
     ) await cluster.expect(line, /./);
-    for (const noun of ["topics", "logs", "queues", "cursors", "groups"]) {
+    for (const noun of ["topics", "queues", "groups"]) {
       const output = await ops(`${noun} list`);
       assert.match(output, /orders/);
       assert.doesNotMatch(output, /incomplete/);

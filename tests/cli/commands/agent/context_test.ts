@@ -1,17 +1,17 @@
-// Tests of `proglog context`.
+// Tests of `proglog config context`.
 
 import assert from "node:assert/strict";
 import { resolve } from "node:path";
 import { TestCluster } from "../../support/cluster.ts";
 import { proglog } from "../../support/proglog.ts";
 
-Deno.test("proglog context manages the contexts that other commands use", async (t) => {
+Deno.test("proglog config context manages the contexts that other commands use", async (t) => {
   await using cluster = await TestCluster.start();
   const directory = `${cluster.directory}/new`;
   const run = (line: string, env = {}) =>
     proglog(line.split(" "), { env: { CONFIG_DIR: directory, ...env } });
   const context = async (line: string) => {
-    const { code, out, err } = await run(`context ${line}`);
+    const { code, out, err } = await run(`config context ${line}`);
     assert.deepEqual([code, err], [0, ""]);
     return out;
   };
@@ -26,7 +26,7 @@ Deno.test("proglog context manages the contexts that other commands use", async 
       assert.match(await context("list"), /\ndev \* +127/);
       await run("produce x");
       assert.deepEqual(await cluster.values("default"), ["x"]);
-      const { err } = await run("context use dev", {
+      const { err } = await run("config context use dev", {
         PROGLOG_ADDR: cluster.address,
       });
       assert.match(err, /PROGLOG_ADDR is set/);
@@ -62,7 +62,7 @@ Deno.test("proglog context manages the contexts that other commands use", async 
       "remove dev": /it is in use/,
     };
     for (const [line, message] of Object.entries(cases)) {
-      const { code, err } = await run(`context ${line}`);
+      const { code, err } = await run(`config context ${line}`);
       assert.notEqual(code, 0, line);
       assert.match(err, message);
     }
@@ -71,7 +71,7 @@ Deno.test("proglog context manages the contexts that other commands use", async 
 
   await t.step("remove deletes a context that is not in use", async () => {
     await context("use --none");
-    await context("remove dev");
+    await context("cluster remove dev");
     assert.doesNotMatch(read(), /dev/);
   });
 });

@@ -63,12 +63,12 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
         Deno.writeTextFileSync(tokenFile, token);
         hash = createHash("sha256").update(token).digest("hex");
         await client.produce(["record"]);
-        assert.match(await run("usage"), /access_bytes/);
+        assert.match(await run("cluster", "usage"), /access_bytes/);
         assert.match(await run("backup", whole), /with the hashes/);
         await run("backup", partial, "--log", "default");
         assert.doesNotMatch(await run("backup", "verify", partial), /access/);
         assert.match(
-          await run("restore", whole, "--log", "default=copy"),
+          await run("backup", "restore", whole, "--log", "default=copy"),
           /keeps its own access/,
         );
         for (const name of ["*", "root"]) {
@@ -113,7 +113,14 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
           "--log",
           "empty=shop-empty",
         ];
-        await run("restore", file, ...names, "--token-file", teamFile);
+        await run(
+          "backup",
+          "restore",
+          file,
+          ...names,
+          "--token-file",
+          teamFile,
+        );
         const records = await Array.fromAsync(
           client.records({ log: "shop-orders", start: "earliest" }),
           ({ offset, value }) => [offset, new TextDecoder().decode(value)],
@@ -128,9 +135,12 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
       withCluster("new", async (client) => {
         const report =
           /1 user, 2 grants, 1 token\nenabled users: app\n.*later revocations/;
-        assert.match(await run("restore", whole, "--dry-run"), report);
+        assert.match(
+          await run("backup", "restore", whole, "--dry-run"),
+          report,
+        );
         assert.deepEqual(await listUsers(client), []);
-        assert.match(await run("restore", whole), report);
+        assert.match(await run("backup", "restore", whole), report);
         assert.match(await run("consume", "--token-file", tokenFile), /record/);
       }),
   );
@@ -141,7 +151,8 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
       withCluster("used", async (client) => {
         await client.access.createUser({ subject: "own" });
         assert.equal(
-          JSON.parse(await run("restore", whole, "--json")).access.restored,
+          JSON.parse(await run("backup", "restore", whole, "--json")).access
+            .restored,
           false,
         );
         assert.deepEqual(await listUsers(client), ["own"]);
@@ -153,11 +164,11 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
     () =>
       withCluster("locked", async () => {
         assert.match(
-          (await proglog(["restore", locked], { env })).err,
+          (await proglog(["backup", "restore", locked], { env })).err,
           /resume as one of its administrators/,
         );
         assert.match(
-          await run("restore", locked, "--token-file", tokenFile),
+          await run("backup", "restore", locked, "--token-file", tokenFile),
           /later revocations/,
         );
       }),
@@ -168,10 +179,10 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
     () =>
       withCluster("denied", async () => {
         assert.match(
-          (await proglog(["restore", denied], { env })).err,
+          (await proglog(["backup", "restore", denied], { env })).err,
           /deny root produce:default/,
         );
-        await run("restore", denied, "--token-file", tokenFile);
+        await run("backup", "restore", denied, "--token-file", tokenFile);
         assert.match(await run("consume"), /record/);
       }),
   );
@@ -183,20 +194,31 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
         agentOptions(`${directory}/insecure`, { kind: "insecure" }),
         async ({ address }) => {
           const target = ["--insecure", "--addr", address];
-          const { err } = await proglog(["restore", whole, ...target], { env });
+          const { err } = await proglog(
+            ["backup", "restore", whole, ...target],
+            { env },
+          );
           assert.match(err, /contains access/);
-          await run("restore", whole, "--log", "default=copy", ...target);
+          await run(
+            "backup",
+            "restore",
+            whole,
+            "--log",
+            "default=copy",
+            ...target,
+          );
         },
       ),
   );
 
   await t.step("offline commands describe access without hashes", async () => {
     for (const name of ["source", "new"]) {
-      const dump = await run("log", "dump", `${directory}/${name}/data`);
+      const dump = await run("repair", "dump", `${directory}/${name}/data`);
       assert.match(dump, name === "source" ? /a token of/ : /"redacted"/);
       assert(!dump.includes(hash));
     }
     const { out } = await proglog([
+      "repair",
       "recover",
       `${directory}/new/data`,
       "--dry-run",

@@ -18,9 +18,10 @@ Deno.test("the backup and restore commands", async (t) => {
     async () => {
       await Deno.writeTextFile(path("log.yaml"), "log: a\n");
       for (
-        const env of [{ PROGLOG_LOG: "a" }, {
-          PROGLOG_CONFIG_FILE: path("log.yaml"),
-        }]
+        const env of [
+          { PROGLOG_LOG: "a" },
+          { PROGLOG_CONFIG_FILE: path("log.yaml") },
+        ]
       ) {
         const args = ["backup", path("x"), "--force", "--json"];
         const { out } = await cluster.run(args, env);
@@ -38,14 +39,20 @@ Deno.test("the backup and restore commands", async (t) => {
   });
 
   await t.step("one log is restored under two names", async () => {
-    await cluster.run(["restore", file, "--log", "a=x,a=y"]);
+    await cluster.run(["backup", "restore", file, "--log", "a=x,a=y"]);
     assert.deepEqual(await cluster.values("x"), ["a1", "a2"]);
     assert.deepEqual(await cluster.values("y"), ["a1", "a2"]);
   });
 
   await t.step("--start leaves out the first records of one log", async () => {
     await cluster.run(["backup", path("rest"), "--start", "a=1"]);
-    await cluster.run(["restore", path("rest"), "--log", "a=rest,b=all"]);
+    await cluster.run([
+      "backup",
+      "restore",
+      path("rest"),
+      "--log",
+      "a=rest,b=all",
+    ]);
     assert.deepEqual(await cluster.values("rest"), ["a2"]);
     assert.deepEqual(await cluster.values("all"), ["b1"]);
     for (
@@ -63,20 +70,26 @@ Deno.test("the backup and restore commands", async (t) => {
   });
 
   await t.step("two logs cannot be restored under one name", async () => {
-    const { err } = await cluster.run(["restore", file, "--log", "a=z,b=z"]);
+    const { err } = await cluster.run([
+      "backup",
+      "restore",
+      file,
+      "--log",
+      "a=z,b=z",
+    ]);
     assert.match(err, /two topics under the same name "z"/);
     await assert.rejects(cluster.values("z"), { code: "not_found" });
   });
 
   await t.step("a gzip file and a pipe are restored", async () => {
     await Deno.writeFile(path("gz"), gzipSync(bytes));
-    await cluster.run(["restore", path("gz"), "--log", "b=gzip"]);
+    await cluster.run(["backup", "restore", path("gz"), "--log", "b=gzip"]);
     assert.deepEqual(await cluster.values("gzip"), ["b1"]);
     await new Deno.Command("mkfifo", { args: [path("fifo")] }).output();
     const writer = new Deno.Command("sh", {
       args: ["-c", 'cat "$0" > "$1"', file, path("fifo")],
     }).spawn();
-    await cluster.run(["restore", path("fifo"), "--log", "b=pipe"]);
+    await cluster.run(["backup", "restore", path("fifo"), "--log", "b=pipe"]);
     await writer.status;
     assert.deepEqual(await cluster.values("pipe"), ["b1"]);
   });

@@ -29,6 +29,7 @@ Deno.test("a backup has the offsets of a consumer group", async (t) => {
     "a restored log has an offset past its end at the end",
     async () => {
       const { code, err } = await cluster.run([
+        "backup",
         "restore",
         file,
         "--log",
@@ -43,7 +44,7 @@ Deno.test("a backup has the offsets of a consumer group", async (t) => {
 
   await t.step("a restored cluster has the group without members", async () => {
     await cluster.replace();
-    const { code, err } = await cluster.run(["restore", file]);
+    const { code, err } = await cluster.run(["backup", "restore", file]);
     assert.equal(code, 0, err);
     // The idle time of a group starts anew after a restore.
     const idle = await cluster.client.groups.delete({ idleMs: 3_600_000 });

@@ -84,12 +84,12 @@ Deno.test("imported records keep their offsets and age in packs and after a rest
   await check("imported");
   const file = `${cluster.directory}/backup`;
   await run("backup", file);
-  await run("storage", "pack");
+  await run("cluster", "pack");
   await check("packed");
   await cluster.replace();
-  await run("restore", file);
+  await run("backup", "restore", file);
   await check("restored");
-  await run("storage", "pack");
+  await run("cluster", "pack");
   // A backup has no import markers, so times before the log's creation look wrong.
   await check("restored and packed", [2, 3, 4, 7, 9, 10]);
   await run("topics", "rename", "a", "b");
@@ -117,7 +117,7 @@ Deno.test("compaction counts its lag from the timestamps of imported records", a
     at(4, NOW_MS),
     at(6, OLD_MS),
   );
-  await run("storage", "pack");
+  await run("cluster", "pack");
   await until("the log is compacted", async () => (await read("table"))[0] > 0);
   assert.deepEqual(await read("table"), [2, 4, 6]);
   assert.equal((await cluster.client.logs.describe("table")).nextOffset, 9);
@@ -159,7 +159,7 @@ Deno.test("an old record in a pack does not expire an earlier one from the futur
     nextOffset: 2,
     batches,
   });
-  await run("storage", "pack");
+  await run("cluster", "pack");
   await client.trim({ log: "a", before: new Date(NOW_MS - DAY_MS) });
   assert.deepEqual(await read("a"), [0, 1]);
 });

@@ -35,7 +35,6 @@ Deno.test("a ledger is in no listing, and counts toward no limit", async () => {
   for (
     const line of [
       "topics --json",
-      "logs --json",
       "status --json",
       "cluster usage --json",
       "backup status --json",
@@ -160,6 +159,10 @@ Deno.test("a backup with a ledger is not restored below its feature level", asyn
   await sendKeyed(source.client, "default");
   await run(source, `backup ${source.directory}/f`);
   await using target = await TestCluster.start({ featureLevelPin: 13 });
-  const { err } = await target.run(["restore", `${source.directory}/f`]);
+  const { err } = await target.run([
+    "backup",
+    "restore",
+    `${source.directory}/f`,
+  ]);
   assert.match(err, /level 14/);
 });

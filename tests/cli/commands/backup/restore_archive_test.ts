@@ -1,4 +1,4 @@
-/** Tests `proglog restore URL` on a directory archive. */
+/** Tests `proglog backup restore URL` on a directory archive. */
 import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
 import { encodeAccessCommand } from "../../../../core/cluster/access/access_state.ts";
@@ -35,7 +35,13 @@ Deno.test("restore URL lists several clusters, and restores the selected one", a
     for (const [key, bytes] of cluster.bucket.objects) write(key, bytes);
     write("second/tail/stray", new Uint8Array(1));
     const data = join(root, "data");
-    const args = ["restore", `file://${root}/archive`, "--data-dir", data];
+    const args = [
+      "backup",
+      "restore",
+      `file://${root}/archive`,
+      "--data-dir",
+      data,
+    ];
     const ambiguous = await proglog(args);
     assert.notEqual(ambiguous.code, 0);
     assert.match(ambiguous.err, /cluster first: any time from .*--cluster ID/s);
@@ -55,7 +61,7 @@ Deno.test("restore URL lists several clusters, and restores the selected one", a
       "Only the agent decides which logs stay paused",
     );
     assert.deepEqual(JSON.parse(restored.out).access.enabled_users, ["app"]);
-    const verified = await proglog(["log", "verify", data]);
+    const verified = await proglog(["repair", "verify", data]);
     const { records, packs } = JSON.parse(verified.out);
     assert.equal(records + packs.records, 50);
     assert.match(verified.err, /packs in the archive were not checked/);

@@ -71,10 +71,18 @@ for (const selection of [[], ["--log", "old,large,stream,safe"]]) {
     await cluster.replace();
     const paused = ["large", ...isWhole ? ["old"] : [], "stream"];
     const { retention } = JSON.parse(
-      await run(cluster, "restore", file, ...selection, "--dry-run", "--json"),
+      await run(
+        cluster,
+        "backup",
+        "restore",
+        file,
+        ...selection,
+        "--dry-run",
+        "--json",
+      ),
     );
     assert.deepEqual(retention.paused.sort(), paused);
-    const out = await run(cluster, "restore", file, ...selection);
+    const out = await run(cluster, "backup", "restore", file, ...selection);
     assert.match(
       out,
       /would delete about 4 records of topic large, by its size limit/,
@@ -86,7 +94,7 @@ for (const selection of [[], ["--log", "old,large,stream,safe"]]) {
     const status = await cluster.client.status();
     assert.deepEqual(status.pausedLogs.toSorted(), paused);
     assert.match(
-      (await cluster.run(["health"])).out,
+      (await cluster.run(["status", "--check"])).out,
       /paused the retention of[^]*topics release/,
     );
     const nodes = [{
@@ -101,23 +109,23 @@ for (const selection of [[], ["--log", "old,large,stream,safe"]]) {
 
     await cluster.client.logs.rename("large", "renamed");
     assert.match(
-      await run(cluster, "logs", "release", "--all", "--dry-run"),
+      await run(cluster, "topics", "release", "--all", "--dry-run"),
       /renamed: \d records[^]*stream: 1 record; the expired/,
     );
     assert.match(
-      (await cluster.run(["logs", "release"])).err,
+      (await cluster.run(["topics", "release"])).err,
       /either the names of topics, --prefix or --all/,
     );
     assert.match(
-      (await cluster.run(["logs", "release", "stream", "typo"])).err,
+      (await cluster.run(["topics", "release", "stream", "typo"])).err,
       /"typo": it does not exist/,
     );
     assert.match(
-      await run(cluster, "logs", "release", "stream", "--yes"),
-      /released 1 paused log/,
+      await run(cluster, "topics", "release", "stream", "--yes"),
+      /released 1 paused partition/,
     );
     await assert.rejects(cluster.values("stream"), { code: "not_found" });
-    await run(cluster, "logs", "release", "--all", "--yes");
+    await run(cluster, "topics", "release", "--all", "--yes");
     assert.equal((await cluster.client.status()).pausedLogCount, 0);
   });
 }
@@ -133,19 +141,19 @@ Deno.test("restore pauses all logs if one has no room for the label", async () =
   });
   await cluster.replace();
   assert.match(
-    (await cluster.run(["restore", file, "--log", "full"])).err,
+    (await cluster.run(["backup", "restore", file, "--log", "full"])).err,
     /more than 32 labels/,
   );
   assert.match(
-    await run(cluster, "restore", file),
+    await run(cluster, "backup", "restore", file),
     /pauses the retention of 2 partitions/,
   );
   assert.match(
-    (await cluster.run(["logs", "release", "full"])).err,
+    (await cluster.run(["topics", "release", "full"])).err,
     /use --all/,
   );
   assert.match(
-    await run(cluster, "logs", "release", "--all", "--yes"),
+    await run(cluster, "topics", "release", "--all", "--yes"),
     /retention will delete 1 record/,
   );
   assert.equal((await cluster.client.status()).pausedLogCount, 0);
@@ -178,8 +186,8 @@ Deno.test("restore --log checks all logs before it writes, and can skip what doe
   );
 
   await using target = await TestCluster.start({ recordBytesMax: 2_000 });
-  await run(target, "feature-level", "pin", "5");
-  const args = ["restore", file, "--log", "users,orders,large"];
+  await run(target, "cluster", "feature-level", "pin", "5");
+  const args = ["backup", "restore", file, "--log", "users,orders,large"];
   for (const flags of [["--dry-run"], []]) {
     const { err } = await target.run([...args, ...flags]);
     assert.match(
@@ -212,12 +220,12 @@ for (const target of ["an unpinned", "a pinned"]) {
       default: { retentionMs: 1, labels },
     });
     await cluster.replace();
-    if (isPinned) await run(cluster, "feature-level", "pin", "9");
-    await run(cluster, "restore", file);
+    if (isPinned) await run(cluster, "cluster", "feature-level", "pin", "9");
+    await run(cluster, "backup", "restore", file);
     const { pausedLogs, featureLevel } = await cluster.client.status();
     assert.deepEqual(pausedLogs, ["default"]);
     assert.equal(featureLevel.level >= 10, !isPinned);
-    await run(cluster, "logs", "release", "--all", "--yes");
+    await run(cluster, "topics", "release", "--all", "--yes");
     assert.equal((await cluster.client.status()).pausedLogCount, 0);
   });
 }

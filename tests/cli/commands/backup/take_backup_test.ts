@@ -14,7 +14,7 @@ async function backUp(disk: MemoryDisk, command: string) {
     const { code, err } = await cluster.run(line.split(" "));
     assert.equal(code, 0, err);
   };
-  await run("logs create orders");
+  await run("topics create orders");
   await run("produce --log orders a b c d");
   const { backups } = cluster.client;
   async function* readRecords([range]) {
@@ -38,9 +38,9 @@ async function backUp(disk: MemoryDisk, command: string) {
 
 for (
   const command of [
-    "trim --log orders --before 3 --yes",
-    "trim --log orders --before 4 --yes",
-    "logs delete orders --yes",
+    "topics trim orders --before 3 --yes",
+    "topics trim orders --before 4 --yes",
+    "topics delete orders --yes",
   ]
 ) {
   Deno.test(`a backup that "${command}" overtakes fails and leaves no file`, async () => {
@@ -55,7 +55,7 @@ for (
 
 Deno.test("a backup is complete if a trim deletes only records that it has read", async () => {
   const disk = new MemoryDisk();
-  await backUp(disk, "trim --log orders --before 2 --yes");
+  await backUp(disk, "topics trim orders --before 2 --yes");
   const { logs } = await inspectBackup(disk, PATH);
   assert.equal(logs.find(({ name }) => name === "orders").recordCount, 4);
 });

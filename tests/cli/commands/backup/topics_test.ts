@@ -34,32 +34,29 @@ Deno.test("the commands keep the partitions of a topic together", async (t) => {
   await t.step(
     "restore --log restores a topic under another name",
     async () => {
-      await run("restore", file, "--log", "a=b,a/1=b/1");
+      await run("backup", "restore", file, "--log", "a=b,a/1=b/1");
       assert.deepEqual(await readTopic(cluster, "b"), [2, configs]);
       assert.deepEqual(await cluster.values("b/1"), ["one"]);
     },
   );
 
-  await t.step("logs delete needs --topic", async () => {
-    const { err } = await cluster.run(["logs", "delete", "b", "--yes"]);
-    assert.match(err, /proglog topics delete b/);
+  await t.step("topics delete removes all partitions", async () => {
     const plan = await run(
-      "logs",
+      "topics",
       "delete",
       "b",
-      "--topic",
       "--dry-run",
       "--json",
     );
     assert.equal(JSON.parse(plan).records, 2);
-    await run("logs", "delete", "b", "--topic", "--yes");
+    await run("topics", "delete", "b", "--yes");
     assert.equal(await readTopic(cluster, "b"), undefined);
     await assert.rejects(cluster.values("b/1"), { code: "not_found" });
   });
 
   await t.step("a new cluster gets the topic from the backup", async () => {
     await cluster.replace();
-    await run("restore", file);
+    await run("backup", "restore", file);
     assert.deepEqual(await readTopic(cluster, "a"), [2, configs]);
     assert.deepEqual(await cluster.values("a/1"), ["one"]);
     assert.equal(await readTopic(cluster, "other"), undefined);
@@ -79,10 +76,10 @@ Deno.test("restore handles the longest topic name, and records that only the top
   };
   await run("produce", "--topic", name, "--partition", "1", value);
   await run("backup", file);
-  await run("restore", file, "--log", `${name}=${newName}`);
+  await run("backup", "restore", file, "--log", `${name}=${newName}`);
   assert.deepEqual(await cluster.values(`${newName}/1`), [value]);
   await cluster.replace();
-  await run("restore", file);
+  await run("backup", "restore", file);
   assert.deepEqual(await cluster.values(`${name}/1`), [value]);
 });
 

@@ -98,13 +98,14 @@ for (const outcome of ["stays open", "commits", "aborts"]) {
       if (outcome === "stays open") return;
       await first.send({ topic: "b" }, ["late"]);
       await (outcome === "commits" ? first.commit() : first.abort());
-      await run("storage", "pack");
+      await run("cluster", "pack");
     });
 
-    await run("restore", file, "--log", "a=a2,b=b2");
-    assert.deepEqual([await read("a2"), await read("b2")], [["2 debit"], [
-      "0 credit",
-    ]]);
+    await run("backup", "restore", file, "--log", "a=a2,b=b2");
+    assert.deepEqual(
+      [await read("a2"), await read("b2")],
+      [["2 debit"], ["0 credit"]],
+    );
     const { nextOffset } = await cluster.client.cursors.get({
       log: "b2",
       cursor: "end",
@@ -112,11 +113,11 @@ for (const outcome of ["stays open", "commits", "aborts"]) {
     assert.equal(nextOffset, 1);
 
     await cluster.replace();
-    await run("restore", file);
+    await run("backup", "restore", file);
     await cluster.client.produce("next", { log: "b" });
     const expected = [["2 debit"], ["0 credit", "3 next"]];
     assert.deepEqual([await read("a"), await read("b")], expected);
-    await run("storage", "pack");
+    await run("cluster", "pack");
     assert.deepEqual([await read("a"), await read("b")], expected);
     const cursors = await Array.fromAsync(
       cluster.client.cursors.list(),
@@ -132,18 +133,18 @@ Deno.test("a backup fails if compaction replaces its records with parts of later
   await cluster.client.produce({ key: "k", value: "k1" }, { log: "a" });
   await first.send({ topic: "a" }, ["k2"], { key: "k" });
   await assert.rejects(
-    backUp(() => first.commit().then(() => run("storage", "pack"))),
+    backUp(() => first.commit().then(() => run("cluster", "pack"))),
     /compaction changed topic "a" after the backup began/,
   );
   const appends = [{ log: "b", records: [{ key: "k", value: "v" }] }];
   await cluster.client.transact({ appends });
   await assert.rejects(
     backUp(() =>
-      cluster.client.transact({ appends }).then(() => run("storage", "pack"))
+      cluster.client.transact({ appends }).then(() => run("cluster", "pack"))
     ),
     /compaction changed topic "b" after the backup began/,
   );
-  assert.equal((await backUp(() => run("storage", "pack"))).recordCount, 2);
+  assert.equal((await backUp(() => run("cluster", "pack"))).recordCount, 2);
 });
 
 Deno.test("a backup delays compaction until it has read the compacted logs", async () => {
@@ -161,10 +162,13 @@ Deno.test("a backup delays compaction until it has read the compacted logs", asy
       const { isWaitingForBackup, isErased } = (await client.status()).storage;
       return isWaitingForBackup || isErased;
     });
-    assert.match(await run("storage"), /delaying compaction for a backup/);
+    assert.match(
+      await run("backup", "status"),
+      /delaying compaction for a backup/,
+    );
   }, { keepsLease: true });
-  await run("storage", "pack");
-  await run("restore", file, "--log", "a=a2");
+  await run("cluster", "pack");
+  await run("backup", "restore", file, "--log", "a=a2");
   assert.deepEqual([await read("a"), await read("a2")], [["1 new"], ["0 old"]]);
 });
 
@@ -229,10 +233,10 @@ Deno.test("a restore appends the unpublished records of a native transaction onc
     atomicWrites.execute(encodeAtomicCommand(command), committedEntry(99));
   });
   const expected = [["0 old", "1 a"], ["0 b"]];
-  await run("restore", file, "--log", "a=a2,b=b2");
+  await run("backup", "restore", file, "--log", "a=a2,b=b2");
   assert.deepEqual([await read("a2"), await read("b2")], expected);
   await cluster.replace();
-  await run("restore", file);
+  await run("backup", "restore", file);
   assert.deepEqual([await read("a"), await read("b")], expected);
 });
 
@@ -250,7 +254,7 @@ Deno.test("restore --log keeps the progress of a queue on a trimmed log that end
     failed: [],
   });
   await run("backup", file);
-  await run("restore", file, "--log", "a=a2");
+  await run("backup", "restore", file, "--log", "a=a2");
   await client.produce("new", { log: "a2" });
   const offsets: number[] = [];
   await using work = client.work({
@@ -311,10 +315,13 @@ Deno.test("storage names the transaction that delays packing, and log dump marks
   await until(
     "the status names the transaction",
     async () =>
-      (await run("storage")).includes('waiting for the transaction "first"'),
+      (await run("backup", "status")).includes(
+        'waiting for the transaction "first"',
+      ),
   );
   await cluster.stop();
-  const lines = (await run("log", "dump", `${cluster.directory}/data`)).trim()
+  const lines = (await run("repair", "dump", `${cluster.directory}/data`))
+    .trim()
     .split("\n");
   assert.deepEqual(
     lines.map((line) => JSON.parse(line)).filter(({ kind }) =>

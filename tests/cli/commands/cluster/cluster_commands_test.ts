@@ -34,7 +34,7 @@ Deno.test("servers reports an agent that has not joined a cluster", () =>
   withAddress(
     { bootstrap: false, joinSeeds: ["127.0.0.1:1"] },
     async (flags) => {
-      const { out, err } = await proglog(["servers", ...flags]);
+      const { out, err } = await proglog(["cluster", "servers", ...flags]);
       assert.equal(out, "");
       assert.match(err, /has not joined a cluster yet/);
     },
@@ -42,14 +42,21 @@ Deno.test("servers reports an agent that has not joined a cluster", () =>
 
 Deno.test("members --watch --json prints one object per line, and keys use mentions gossip.key", () =>
   withAddress({}, async (flags) => {
-    const watch = ["members", "--watch", "--json", ...flags];
+    const watch = ["cluster", "members", "--watch", "--json", ...flags];
     const watching = new Deno.Command(Deno.execPath(), {
       args: ["run", "-A", "--no-check", MAIN, ...watch],
       stdin: "null",
       stdout: "piped",
       stderr: "piped",
     }).spawn();
-    const { err } = await proglog(["gossip", "keys", "use", KEY, ...flags]);
+    const { err } = await proglog([
+      "cluster",
+      "gossip",
+      "keys",
+      "use",
+      KEY,
+      ...flags,
+    ]);
     assert.match(err, /in their gossip\.key/);
     const reader = watching.stdout.getReader();
     const { value } = await reader.read();
@@ -66,7 +73,7 @@ Deno.test("members --watch --json prints one object per line, and keys use menti
 
 Deno.test("gossip keys use - reads the key from stdin", () =>
   withAddress({}, async (flags) => {
-    const keys = ["gossip", "keys"];
+    const keys = ["cluster", "gossip", "keys"];
     const { out: key } = await proglog([...keys, "add", ...flags]);
     const used = await proglog([...keys, "use", "-", ...flags], { input: key });
     assert.equal(used.out, key);
@@ -139,7 +146,7 @@ Deno.test("drain refuses, and remove and leave warn, if their plan counts a vote
       JSON.parse(await runWhileSilent(`${drain} --force`)).warnings[0],
       /^c did not respond, .* stopping a may end the majority$/,
     );
-    for (const verb of ["remove b --force", "leave"]) {
+    for (const verb of ["cluster remove b --force", "cluster leave"]) {
       assert.match(
         await runWhileSilent(`cluster ${verb} --dry-run`),
         /c did not respond, .* removing [ab] may end the majority/,

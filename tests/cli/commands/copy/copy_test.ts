@@ -50,7 +50,7 @@ Deno.test("copy", async (t) => {
     const file = `${cluster.directory}/backup`;
     await copy("s/*", "m/*");
     await cluster.run(["backup", file]);
-    await cluster.run(["restore", file, "--log", "s/a=r/a"]);
+    await cluster.run(["backup", "restore", file, "--log", "s/a=r/a"]);
     for (const log of ["m/a", "r/a"]) {
       const response = await fetch(`${url(log)}?offset=-1`);
       assert.equal(await response.text(), "[2,3]");
@@ -63,7 +63,13 @@ Deno.test("copy", async (t) => {
     }
     await cluster.client.trim({ log: "r/a", before: 3 });
     await cluster.run(["backup", file, "--force"]);
-    const empty = await cluster.run(["restore", file, "--log", "r/a=r/b"]);
+    const empty = await cluster.run([
+      "backup",
+      "restore",
+      file,
+      "--log",
+      "r/a=r/b",
+    ]);
     assert.equal(empty.code, 0, empty.err);
     const { labels, nextOffset } = await cluster.client.logs.describe("r/b");
     assert.deepEqual([labels["stream.closed"], nextOffset], ["3", 3]);
@@ -121,7 +127,7 @@ Deno.test("copy", async (t) => {
       await copy("chat", "resumed");
       await copy("chat", "copied");
       await cluster.run(["backup", file]);
-      await cluster.run(["restore", file, "--log", "chat=restored"]);
+      await cluster.run(["backup", "restore", file, "--log", "chat=restored"]);
       for (const log of ["resumed", "copied", "restored"]) {
         // Older versions read only the last state.
         assert.deepEqual(await readLastState(log), [
@@ -130,7 +136,7 @@ Deno.test("copy", async (t) => {
         ]);
       }
       await using other = await TestCluster.start();
-      assert.equal((await other.run(["restore", file])).code, 0);
+      assert.equal((await other.run(["backup", "restore", file])).code, 0);
       for (const id of "abcdef") {
         assert.equal(
           await send(other.address, "chat", id),

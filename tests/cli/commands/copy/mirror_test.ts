@@ -175,7 +175,7 @@ Deno.test("a copy resumes after a restore of either cluster", async () => {
     await source.replace();
     await assert.rejects(mirror.done, { code: "wrong_cluster" });
   }
-  await source.run(["restore", file]);
+  await source.run(["backup", "restore", file]);
   for (const log of ["same", "default", "ahead"]) {
     await source.client.produce(["2", "3"], { log });
   }
@@ -191,7 +191,7 @@ Deno.test("a copy resumes after a restore of either cluster", async () => {
   await source.client.produce("4", { log: "same" });
   await copy("same");
   await target.replace();
-  await target.run(["restore", file]);
+  await target.run(["backup", "restore", file]);
   await copy("same");
   assert.deepEqual(await target.values("same"), ["1", "2", "3", "4"]);
 });

@@ -116,10 +116,10 @@ Deno.test("--join still accepts a host whose name looks like a file", async () =
   const configFile = site.path("config.yaml");
   fs.writeFileSync(configFile, "{}");
   for (
-    const flags of [["--insecure"], [
-      "--server-tls-cert-file",
-      site.path("ca/server.pem"),
-    ]]
+    const flags of [
+      ["--insecure"],
+      ["--server-tls-cert-file", site.path("ca/server.pem")],
+    ]
   ) {
     const command = agentCommand();
     command.parseOptions([
@@ -268,5 +268,5 @@ Deno.test("invite accept adds contexts without replacing another user's or clust
     await site.accept(other.client(), "--name", "test"),
     /^0 .*--context test/s,
   );
-  assert.match(await site.run("context"), /shop \*/);
+  assert.match(await site.run("config context"), /shop \*/);
 });

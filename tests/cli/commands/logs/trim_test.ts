@@ -1,4 +1,4 @@
-// Tests of the --before option and the errors of `proglog trim`.
+// Tests of the --before option and the errors of `proglog topics trim`.
 
 import assert from "node:assert/strict";
 import {

@@ -207,7 +207,7 @@ Deno.test("doctor history lists changes of retention, renames, pauses and discar
     await expect("topics rename old new", /renamed/);
     await expect("topics set short --retention-age 1s --yes", /short/);
     await expect("topics set short --unset retention.ms --yes", /short/);
-    await expect("logs set new --retention-bytes 1000000 --yes", /new/);
+    await expect("topics set new -p 0 --retention-bytes 1000000 --yes", /new/);
     await expect("topics set kept --retention-age 1s --dry-run", /kept/);
     await expect("topics set kept --label team=a --yes", /kept/);
     await expect(

@@ -6,14 +6,15 @@ import { initSecurityFiles } from "../../../../net/auth/pki.ts";
 import { proglog } from "../../support/proglog.ts";
 import { withSecureCluster } from "../../support/secure_cluster.ts";
 
-Deno.test("health --wait does not report an attempt that had no time left", async () => {
+Deno.test("status --check --wait does not report an attempt that had no time left", async () => {
   const sockets: Socket[] = [];
   const server = createServer((socket) => sockets.push(socket));
   await once(server.listen(0, "127.0.0.1"), "listening");
   try {
     const address = `127.0.0.1:${server.address().port}`;
     const { code, out, err } = await proglog([
-      "health",
+      "status",
+      "--check",
       "--wait",
       "--timeout=400ms",
       "--insecure",
@@ -27,10 +28,11 @@ Deno.test("health --wait does not report an attempt that had no time left", asyn
   }
 });
 
-Deno.test("health --wait waits for a server's certificate to become trusted", () =>
+Deno.test("status --check --wait waits for a server's certificate to become trusted", () =>
   withSecureCluster(async ({ directory, expect }) => {
     initSecurityFiles({ directory: `${directory}/other` });
-    const command = "health --wait --tls-ca-file $D/other/ca.pem --timeout";
+    const command =
+      "status --check --wait --tls-ca-file $D/other/ca.pem --timeout";
     const startedMs = performance.now();
     await expect(`${command} 800ms`, /not signed by/, { code: 1 });
     assert.ok(performance.now() - startedMs >= 500);

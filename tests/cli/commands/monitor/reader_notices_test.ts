@@ -29,7 +29,7 @@ Deno.test("doctor reports the groups and cursors that a trim has overtaken", asy
   await run(cluster, "queues set pay");
   assert.doesNotMatch(await runDoctor(cluster), /committed/);
 
-  await run(cluster, "trim -t pay --before latest --yes");
+  await run(cluster, "topics trim pay --before latest --yes");
   const out = await runDoctor(cluster);
   assert.match(out, /-- group "idle": .* up to 3 records of topic pay that/);
   assert.match(out, /-- cursor "slow": .* up to 2 records of topic pay that/);
@@ -47,7 +47,7 @@ Deno.test("doctor names the readers that have lost the most, and counts the othe
     const position = { topics: ["pay"], offset: 7 - n };
     await cluster.client.groups.reset(`g${n}`, position);
   }
-  await run(cluster, "trim -t pay --before latest --yes");
+  await run(cluster, "topics trim pay --before latest --yes");
   const out = await runDoctor(cluster);
   assert.deepEqual(out.match(/(?<=group ")g\d/g), [
     "g6",
@@ -101,7 +101,7 @@ Deno.test("doctor causes no denial for a user who may not see the readers", () =
     await expect("produce -t pay -p 1 a b", /1/);
     await root.groups.reset("idle", { topics: ["pay"], offset: 0 });
     await expect("consume -t pay --cursor slow -n 1", /a/);
-    await expect("trim -t pay --before latest --yes", /./);
+    await expect("topics trim pay --before latest --yes", /./);
     await expect("doctor", /group "idle".*cursor "slow"/s);
     const token = await expect(
       "users create monitor --grant describe:cluster",

@@ -1,4 +1,4 @@
-/** Tests of `proglog log discarded` on real files. */
+/** Tests of `proglog repair discarded` on real files. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { allocateWindow, concatBytes } from "../../../../core/bytes/bytes.ts";
@@ -75,7 +75,7 @@ function savedPath(data: string, name: string): string {
 
 Deno.test("log discarded prints each record and command once", () =>
   withData(async (data) => {
-    const { code, out } = await proglog(["log", "discarded", data]);
+    const { code, out } = await proglog(["repair", "discarded", data]);
     assert.equal(code, 0);
     assert.deepEqual(out.trim().split("\n"), [
       `{"log":"orders",${ORDER_FIELDS}}`,
@@ -86,7 +86,12 @@ Deno.test("log discarded prints each record and command once", () =>
 
 Deno.test("log discarded --log prints the input of produce --json-input", () =>
   withData(async (data) => {
-    const { out } = await proglog(["log", "discarded", data, "--log=orders"]);
+    const { out } = await proglog([
+      "repair",
+      "discarded",
+      data,
+      "--log=orders",
+    ]);
     assert.equal(out, `{${ORDER_FIELDS}}\n`);
   }));
 
@@ -94,7 +99,7 @@ Deno.test("log discarded prints the intact records, and then reports damage", ()
   withData(async (data) => {
     const path = savedPath(data, "9-11-2-2");
     Deno.truncateSync(path, DISCARDED_HEADER_BYTES + 10);
-    const { code, out, err } = await proglog(["log", "discarded", data]);
+    const { code, out, err } = await proglog(["repair", "discarded", data]);
     assert.equal(code, 1);
     assert.equal(out, `{"log":"orders",${ORDER_FIELDS}}\n`);
     assert.match(err, /9-11-2-2.entries: it is damaged at position 16/);
@@ -102,7 +107,7 @@ Deno.test("log discarded prints the intact records, and then reports damage", ()
 
 Deno.test("log discarded --delete removes all files, and cannot select a log", () =>
   withData(async (data) => {
-    const command = ["log", "discarded", data, "--delete", "--yes"];
+    const command = ["repair", "discarded", data, "--delete", "--yes"];
     assert.equal((await proglog([...command, "--log=orders"])).code, 2);
     assert.equal((await proglog(command)).out.match(/^deleted /gm)?.length, 2);
     assert.match((await proglog(command)).err, /has no discarded entries/);
@@ -110,7 +115,7 @@ Deno.test("log discarded --delete removes all files, and cannot select a log", (
 
 Deno.test("log discarded --delete --dry-run keeps the files that --yes deletes", () =>
   withData(async (data) => {
-    const command = ["log", "discarded", data, "--delete", "--yes"];
+    const command = ["repair", "discarded", data, "--delete", "--yes"];
     const plan = (await proglog([...command, "--dry-run"])).out;
     assert.equal(plan.match(/^would delete /gm)?.length, 2);
     const { out } = await proglog([...command, "--yes"]);
@@ -120,7 +125,12 @@ Deno.test("log discarded --delete --dry-run keeps the files that --yes deletes",
 Deno.test("log discarded rejects a path that holds no log", () =>
   withData(async (data) => {
     const path = join(data, "groups/0/typo");
-    const { code, err } = await proglog(["log", "discarded", path, "--delete"]);
+    const { code, err } = await proglog([
+      "repair",
+      "discarded",
+      path,
+      "--delete",
+    ]);
     assert.equal(code, 1);
     assert.match(err, /Cannot find a log/);
   }));

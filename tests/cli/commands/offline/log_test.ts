@@ -1,4 +1,4 @@
-/** Tests of `proglog log` on real files. */
+/** Tests of `proglog repair` on real files. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Log } from "../../../../core/log/log.ts";
@@ -36,7 +36,7 @@ Deno.test("log verify accepts a data, group or segment directory", () =>
     const directories = ["", "groups/0", "groups/0/log"];
     for (const directory of directories) {
       const path = join(data, directory);
-      const { code, out, err } = await proglog(["log", "verify", path]);
+      const { code, out, err } = await proglog(["repair", "verify", path]);
       assert.equal(code, 0, err);
       const { ok, records } = JSON.parse(out);
       assert.deepEqual({ ok, records }, { ok: true, records: 3 });
@@ -45,7 +45,7 @@ Deno.test("log verify accepts a data, group or segment directory", () =>
 
 Deno.test("log dump prints lines of JSON", () =>
   withData(async (data) => {
-    const { code, out } = await proglog(["log", "dump", data]);
+    const { code, out } = await proglog(["repair", "dump", data]);
     assert.equal(code, 0);
     const lines = out.trim().split("\n").map((line) => JSON.parse(line));
     const records = lines.filter(({ kind }) => kind === "record");
@@ -62,7 +62,7 @@ Deno.test("log verify exits 1 with a hint if a byte is corrupted", () =>
     const bytes = Deno.readFileSync(path);
     bytes[100] = (bytes[100] ?? 0) ^ 0x55;
     Deno.writeFileSync(path, bytes);
-    const { code, out, err } = await proglog(["log", "verify", data]);
+    const { code, out, err } = await proglog(["repair", "verify", data]);
     assert.equal(code, 1);
     assert.equal(JSON.parse(out).ok, false);
     assert.match(
@@ -72,7 +72,7 @@ Deno.test("log verify exits 1 with a hint if a byte is corrupted", () =>
   }));
 
 Deno.test("log verify reports a missing directory", async () => {
-  const { code, err } = await proglog(["log", "verify", "/nonexistent"]);
+  const { code, err } = await proglog(["repair", "verify", "/nonexistent"]);
   assert.equal(code, 1);
   assert.match(err, /^proglog: Cannot .*\/nonexistent/);
 });

@@ -70,11 +70,6 @@ Deno.test("commands print and accept the taught names of partitions and readers"
       const finding = queues.find(({ subject }) => subject.includes("orders"));
       assert.equal(finding.subject, "queue kafka/packers of log orders/1");
       assert.ok(!("title" in finding));
-      assert.match(await run("cursors"), /^kafka\/packers +orders\/1 /m);
-      assert.match(
-        await run("cursors delete kafka/billing --log orders/1 --dry-run"),
-        /^CURSOR +LOG .*\nkafka\/billing +orders\/1 /m,
-      );
     },
   );
 });

@@ -56,8 +56,8 @@ Deno.test("queues pause stops the assignment of jobs until queues resume", async
     async () => {
       await client.queues.pause(MAIL);
       await client.queues.put({ ...MAIL, byKey: true });
-      await run("cursors reset mail --log jobs --to earliest --yes");
-      await run("logs rename jobs tasks");
+      await run("groups reset mail --topic jobs --to earliest --yes");
+      await run("topics rename jobs tasks");
       await cluster.stop();
       await cluster.resume();
       assert.deepEqual(await listPaused(), ["tasks"]);
@@ -72,8 +72,8 @@ Deno.test("queues pause stops the assignment of jobs until queues resume", async
       try {
         await using other = await TestCluster.start();
         await run(`backup ${directory}/all`);
-        await run(`restore ${directory}/all`, other);
-        await run(`restore ${directory}/all --log tasks=copy`, other);
+        await run(`backup restore ${directory}/all`, other);
+        await run(`backup restore ${directory}/all --log tasks=copy`, other);
         assert.deepEqual(await listPaused(other), ["copy", "tasks"]);
       } finally {
         await Deno.remove(directory, { recursive: true });
@@ -84,7 +84,7 @@ Deno.test("queues pause stops the assignment of jobs until queues resume", async
   await t.step(
     "a queue that is deleted and created again is active",
     async () => {
-      await run("cursors delete mail --log tasks --yes");
+      await run("groups delete mail --topic tasks --yes");
       assert.equal((await poll("tasks")).length, 1);
     },
   );
@@ -97,7 +97,7 @@ Deno.test("queues pause stops the assignment of jobs until queues resume", async
     await produce(client, ["new"], "t/2");
     assert.deepEqual(await poll("t/2"), []);
     await run("queues resume --topic t --partition 1");
-    await run("cursors reset mail --log t/1 --to earliest --yes");
+    await run("groups reset mail --topic t --partition 1 --to earliest --yes");
     assert.deepEqual(await listPaused(), ["t", "t/2"]);
     await run("queues resume --topic t");
     assert.equal((await poll("t/2")).length, 1);

@@ -144,9 +144,9 @@ Deno.test("work --requeue finds the dead-letter log of a log, and reports other 
 
 Deno.test("health and doctor report dead letters, and health still succeeds", () =>
   withCli(async (client, run) => {
-    const before = await run("health");
+    const before = await run("status --check");
     await fillQueue(client);
-    const health = await run("health");
+    const health = await run("status --check");
     assert.match(health.out, /queue mail of topic jobs: 1 dead job\. See/);
     assert.equal(health.code, before.code);
     const doctor = await run(
@@ -155,7 +155,10 @@ Deno.test("health and doctor report dead letters, and health still succeeds", ()
     assert.match(doctor.out, /^!! {2}queue mail of topic jobs: 1 dead job$/m);
     assert.equal(doctor.code, 3);
     await client.queues.discardJobs({ ...MAIL, offsets: [1], state: "dead" });
-    assert.deepEqual(JSON.parse((await run("health --json")).out).queues, []);
+    assert.deepEqual(
+      JSON.parse((await run("status --check --json")).out).queues,
+      [],
+    );
   }));
 
 Deno.test("findQueueProblems() suggests a command that works for names that begin with a hyphen", () =>
@@ -166,7 +169,8 @@ Deno.test("findQueueProblems() suggests a command that works for names that begi
     await client.queues.put(queue);
     await client.queues.discardJobs({ ...queue, offsets: [0] });
     const findSuggestion = async () =>
-      /`proglog (queues failures.*?)`/.exec((await run("health")).out)?.[1];
+      /`proglog (queues failures.*?)`/.exec((await run("status --check")).out)
+        ?.[1];
     await until(
       "the job is dead",
       async () => await findSuggestion() !== undefined,
@@ -279,21 +283,21 @@ Deno.test("a plan names the open jobs whose deletion health then reports", () =>
       async () => (await Array.fromAsync(client.queues.list()))[0].open === 3,
     );
     const plans = [
-      ["trim --log jobs --before 3", 2],
-      ["trim --topic jobs --before latest", 3],
-      ["logs set jobs --retention-bytes 1", 2],
+      ["topics trim jobs --before 3", 2],
+      ["topics trim jobs --before latest", 3],
+      ["topics set jobs --retention-bytes 1", 2],
     ];
     for (const [line, count] of plans) {
       const { out, err } = await run(`${line} --dry-run`);
       assert.match(out, new RegExp(`deletes ${count} open jobs`), err);
     }
     assert.match(
-      (await run("trim --log jobs --before 3 --yes")).out,
+      (await run("topics trim jobs --before 3 --yes")).out,
       /deletes 2 open jobs/,
     );
-    assert.match((await run("health")).out, /has deleted 2 open jobs/);
+    assert.match((await run("status --check")).out, /has deleted 2 open jobs/);
     assert.doesNotMatch(
-      (await run("trim --log jobs --before 3")).out,
+      (await run("topics trim jobs --before 3")).out,
       /open job/,
     );
   }));

@@ -68,9 +68,9 @@ Deno.test("--topic covers all partitions, and --log warns that it does not", asy
       "consume --log users",
       "consume --log users --cursor first --count 1",
       "produce --log users --key abc --tombstone",
-      "trim --log users --before 2 --yes",
     ];
     for (const line of lines) assert.match((await run(line)).err, WARNING);
+    await output("topics trim users --partition 0 --before 2 --yes");
     assert.equal(await read("--partition 0 --partition 3"), "3:c 3:d ");
   });
 
@@ -79,7 +79,7 @@ Deno.test("--topic covers all partitions, and --log warns that it does not", asy
       "consume --partition 1": /--partition requires --topic/,
       "produce --topic users --log users a": /cannot be used with/,
       "consume --topic users --partition 4": /no partition 4/,
-      "trim --topic users --before 1": /requires a time/,
+      "topics trim users --before 1": /choose one with --partition/,
     };
     for (const [line, message] of Object.entries(errors)) {
       const { code, err } = await run(line);
@@ -89,7 +89,7 @@ Deno.test("--topic covers all partitions, and --log warns that it does not", asy
   });
 
   await t.step("trim deletes from all partitions", async () => {
-    const line = "trim --topic users --before 0s --json --yes";
+    const line = "topics trim users --before 0s --json --yes";
     assert.equal(JSON.parse(await output(`${line} --dry-run`)).records, 5);
     assert.equal(JSON.parse(await output(line)).records, 5);
     assert.equal(await read("--offset earliest"), "");

@@ -19,12 +19,12 @@ async function prepare({ expect }: SecureCluster): Promise<void> {
   const [keyId] = /[0-9a-f]{64}/.exec(
     await expect("users show nobody", /certificate/),
   );
-  await expect(`certs revoke nobody --key-id ${keyId} --yes`, /removed/);
+  await expect(`users cert revoke nobody --key-id ${keyId} --yes`, /removed/);
 }
 
 async function checkAccess({ expect }: SecureCluster): Promise<void> {
   await expect("users list", /root +enabled/);
-  await expect("servers --as nobody", /revoked/, { code: 1 });
+  await expect("cluster servers --as nobody", /revoked/, { code: 1 });
 }
 
 Deno.test("certs renew keeps a recovered root and a revocation, or warns", () =>

@@ -1,4 +1,4 @@
-/** Tests `proglog storage` against one agent with a directory archive. */
+/** Tests `proglog backup status` against one agent with a directory archive. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
@@ -31,7 +31,7 @@ Deno.test("storage enable reports the node and the cause, changes nothing on fai
   await using cluster = await TestCluster.start({ auditFile });
   const path = `${cluster.directory}/archive`;
   const enable = (url: string, ...args: string[]) =>
-    cluster.run(["storage", "enable", "--archive", url, ...args]);
+    cluster.run(["backup", "enable", "--archive", url, ...args]);
   const failed = await enable(`file://${path}`);
   assert.notEqual(failed.code, 0);
   assert.match(failed.err, /archive: only: Cannot write .* does not exist/);
@@ -67,7 +67,7 @@ Deno.test("storage enable reports the node and the cause, changes nothing on fai
 
 Deno.test("storage set changes only the given settings, and rejects values out of range", async () => {
   await using cluster = await TestCluster.start();
-  const set = (...args: string[]) => cluster.run(["storage", "set", ...args]);
+  const set = (...args: string[]) => cluster.run(["backup", "set", ...args]);
   await set("--erase-within", "90m");
   assert.equal(
     (await set("--archive-keep", "0")).out,
@@ -81,7 +81,7 @@ Deno.test("storage set changes only the given settings, and rejects values out o
   assert.match((await set("--backup-every", "0", "--dry-run")).err, /100ms/);
   assert.match((await set()).err, /Nothing to change/);
   const { settings } = JSON.parse(
-    (await cluster.run(["storage", "--json"])).out,
+    (await cluster.run(["backup", "status", "--json"])).out,
   );
   assert.deepEqual(settings, {
     backup_interval_ms: 10_000,
@@ -102,7 +102,7 @@ Deno.test("storage pack returns after deleted records have left the segments, an
       Deno.readTextFileSync(`${segments}/${name}`).includes("erase-this-marker")
     );
   assert.ok(hasMarker());
-  const { code, out } = await cluster.run(["storage", "pack"]);
+  const { code, out } = await cluster.run(["cluster", "pack"]);
   assert.equal(code, 0);
   assert.match(out, /^packs: 1 of .*\ndeleted records are erased from all/);
   assert.ok(!hasMarker());
@@ -121,10 +121,10 @@ Deno.test("health reports that a pinned feature level blocks packing", async () 
   await cluster.client.pinFeatureLevel(1);
   for (let n = 0; n < 4; n++) await cluster.client.produce("a".repeat(60_000));
   await waitFor(async () => (await getStorage(cluster)).error !== "");
-  const { code, out } = await cluster.run(["health"]);
+  const { code, out } = await cluster.run(["status", "--check"]);
   assert.equal(code, 3);
   assert.match(out, /only fully dead segments are freed: .* pinned at level 1/);
-  const pack = await cluster.run(["storage", "pack"]);
+  const pack = await cluster.run(["cluster", "pack"]);
   assert.match(pack.err, /pinned at level 1.*feature-level unpin/);
 });
 
@@ -138,7 +138,7 @@ Deno.test("status, listings and scrapes read nothing from the archive, and a que
   await client.produce(["a", "b", "c"]);
   await client.cursors.put({ cursor: "reader", start: "earliest" });
   await client.queues.put({ queue: "jobs" });
-  assert.equal((await cluster.run(["storage", "pack"])).code, 0);
+  assert.equal((await cluster.run(["cluster", "pack"])).code, 0);
   await cluster.stop();
   await cluster.resume();
   const get = async (route: string) =>
@@ -150,8 +150,10 @@ Deno.test("status, listings and scrapes read nothing from the archive, and a que
   Deno.renameSync(path, `${path}.away`);
 
   const readsBefore = await countReads();
-  for (const command of ["status", "logs", "cursors", "queues", "storage"]) {
-    assert.equal((await cluster.run([command])).code, 0, command);
+  for (
+    const command of ["status", "topics", "groups", "queues", "backup status"]
+  ) {
+    assert.equal((await cluster.run(command.split(" "))).code, 0, command);
   }
   const { logs: [log] } = await client.status();
   assert.ok(log!.oldestRecordMs > 0n);
@@ -183,7 +185,7 @@ Deno.test("archived dead letters count for their own queue, and a failing archiv
     await client.queues.discardJobs({ queue, offsets });
     await Array.fromAsync(client.queues.jobs({ queue, state: "dead" }));
   }
-  assert.equal((await cluster.run(["storage", "pack"])).code, 0);
+  assert.equal((await cluster.run(["cluster", "pack"])).code, 0);
   await cluster.stop();
   await cluster.resume();
   const countDead = () =>
@@ -202,7 +204,7 @@ Deno.test("a job in a failing archive is not overtaken by later jobs", async () 
   await client.produce("archived");
   await client.queues.put({ queue: "jobs" });
   await Array.fromAsync(client.queues.list());
-  assert.equal((await cluster.run(["storage", "pack"])).code, 0);
+  assert.equal((await cluster.run(["cluster", "pack"])).code, 0);
   await client.produce("local");
   Deno.renameSync(path, `${path}.away`);
   const offsets: number[] = [];
@@ -230,11 +232,11 @@ Deno.test("a job in a failing archive is not overtaken by later jobs", async () 
 Deno.test("storage verify finds a damaged pack only with --deep, and names the records of a missing one", async () => {
   await using cluster = await TestCluster.start();
   const verify = (...args: string[]) =>
-    cluster.run(["storage", "verify", ...args]);
+    cluster.run(["backup", "verify", ...args]);
   assert.match((await verify()).err, /the cluster has none/);
   const path = await enableArchive(cluster);
   await cluster.create("orders", "a", "b", "c");
-  await cluster.run(["storage", "pack"]);
+  await cluster.run(["cluster", "pack"]);
   await waitFor(async () =>
     (await getStorage(cluster)).backup!.restorableToMs > 0n
   );
@@ -253,7 +255,12 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
     shallow.out,
     /can restore .*, unless an object is damaged inside/,
   );
-  const plan = await proglog(["restore", `file://${path}`, "--dry-run"]);
+  const plan = await proglog([
+    "backup",
+    "restore",
+    `file://${path}`,
+    "--dry-run",
+  ]);
   assert.match(plan.out, /the dry run does not read the packs/);
   const damaged = await verify("--deep", "--json");
   assert.equal(damaged.code, 1);
@@ -271,11 +278,17 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
     /^ {2}may be lost: offsets 0 to 2 of topic orders$/m,
   );
   await assert.rejects(cluster.values("orders"), { code: "corrupt" });
-  assert.match((await cluster.run(["health"])).out, /missing or damaged pack/);
-  assert.match((await cluster.run(["explain"])).out, /only found a missing/);
+  assert.match(
+    (await cluster.run(["status", "--check"])).out,
+    /missing or damaged pack/,
+  );
+  assert.match(
+    (await cluster.run(["doctor", "history"])).out,
+    /only found a missing/,
+  );
 
   const acceptLoss = (...args: string[]) =>
-    cluster.run(["storage", "accept-loss", ...args, "--yes"]);
+    cluster.run(["repair", "accept-loss", ...args, "--yes"]);
   await cluster.client.produce("d", { log: "orders" });
   assert.match((await acceptLoss("--log", "order")).err, /no topic "order"/);
   assert.match((await acceptLoss("--log", "")).err, /log.* empty/);
@@ -289,7 +302,7 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
     /^would .*\n {2}lost: offsets 0 to 2 of topic orders$[^]*^queue mail of topic orders loses its open jobs/m,
   );
   await cluster.client.cursors.delete({ log: "orders", cursor: "mail" });
-  assert.equal((await cluster.run(["health"])).code, 3);
+  assert.equal((await cluster.run(["status", "--check"])).code, 3);
   await cluster.client.storage.configure({
     backupIntervalMs: 100,
     archiveKeepMs: 0,
@@ -299,7 +312,9 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
     1,
   );
   await waitFor(async () => (await verify()).code === 0);
-  await waitFor(async () => (await cluster.run(["health"])).code === 0);
+  await waitFor(async () =>
+    (await cluster.run(["status", "--check"])).code === 0
+  );
   assert.match(
     (await cluster.run(["consume", "--log", "orders"])).err,
     /offset 3/,
@@ -320,7 +335,7 @@ Deno.test("health reports a failing archive, and the node stays ready", async ()
   Deno.renameSync(path, `${path}.away`);
   await cluster.client.produce("a");
   await waitFor(async () => (await getBackup())?.error !== "");
-  const { code, out } = await cluster.run(["health"]);
+  const { code, out } = await cluster.run(["status", "--check"]);
   assert.equal(code, 3);
   assert.match(out, /only: cannot use the archive.*does not exist/);
   const ready = await fetch(`http://127.0.0.1:${cluster.httpPort}/readyz`);
@@ -333,9 +348,9 @@ Deno.test("health reports a failing archive, and the node stays ready", async ()
 Deno.test("reads and lookups that wait for a stalled archive fail with unavailable", async () => {
   await using cluster = await TestCluster.start();
   const path = await enableArchive(cluster);
-  await cluster.run(["logs", "create", "users", "--compact"]);
+  await cluster.run(["topics", "create", "users", "--compact"]);
   await cluster.client.produce({ key: "a", value: "b" }, { log: "users" });
-  await cluster.run(["storage", "pack"]);
+  await cluster.run(["cluster", "pack"]);
   // Opening a FIFO blocks until it has a writer, like a stalled network share.
   const packs = `${path}/${(await cluster.client.status()).clusterId}/packs`;
   const fifos = listObjectPaths(packs);
@@ -374,7 +389,7 @@ async function stopDuringPack(cluster: TestCluster, timeout: string) {
   await cluster.client.produce("a");
   // The erasure cannot complete without the archive.
   Deno.renameSync(path, `${path}.away`);
-  const result = cluster.run(["storage", "pack", "--timeout", timeout]);
+  const result = cluster.run(["cluster", "pack", "--timeout", timeout]);
   await waitFor(async () => (await getStorage(cluster)).error !== "");
   await cluster.stop();
   Deno.renameSync(`${path}.away`, path);
@@ -402,16 +417,17 @@ Deno.test("storage pack reports that the erasure continues if no agent returns",
 
 Deno.test("restore --to accepts both times that storage prints, and the second is the latest state", async () => {
   await using cluster = await TestCluster.start();
-  await cluster.run(["storage", "set", "--backup-every", "100ms"]);
+  await cluster.run(["backup", "set", "--backup-every", "100ms"]);
   const url = `file://${await enableArchive(cluster)}`;
   await cluster.create("orders", "a");
   await waitFor(async () =>
     (await getStorage(cluster)).backup?.pendingEntries === 0n
   );
-  const { out } = await cluster.run(["storage", "status"]);
+  const { out } = await cluster.run(["backup", "status"]);
   const [, from, to] = /it can restore (\S+) to (\S+)/.exec(out)!;
   const findEntry = async (...args: string[]) => {
     const { code, out, err } = await proglog([
+      "backup",
       "restore",
       url,
       "--dry-run",
@@ -423,7 +439,7 @@ Deno.test("restore --to accepts both times that storage prints, and the second i
   await findEntry("--to", from);
   assert.equal(await findEntry("--to", to), await findEntry());
   assert.match(
-    (await cluster.run(["storage", "verify"])).out,
+    (await cluster.run(["backup", "verify"])).out,
     /no object is missing or truncated/,
   );
 });

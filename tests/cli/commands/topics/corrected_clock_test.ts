@@ -24,7 +24,6 @@ Deno.test("listings show the time of the last record after a clock was ahead", a
   const listings = [
     "topics list",
     "topics describe pay",
-    "logs list",
     "status",
   ];
   for (const line of listings) {

@@ -1,4 +1,4 @@
-// Tests of --if-not-exists, `trim --before latest` and the short forms of options.
+// Tests of --if-not-exists, `topics trim --before latest` and the short forms of options.
 
 import assert from "node:assert/strict";
 import { buildProgram } from "../../../../cli/main.ts";
@@ -31,7 +31,7 @@ Deno.test("--if-not-exists keeps what exists, and reports other settings", async
   for (
     const line of [
       "topics create t -p 3 --compact",
-      "logs create l --retention-age 1s --retention-bytes none --label a=b",
+      "topics create l --retention-age 1s --retention-bytes none --label a=b",
     ]
   ) {
     assert.deepEqual([await ensure(line), await ensure(line)], ["", ""]);
@@ -42,7 +42,7 @@ Deno.test("--if-not-exists keeps what exists, and reports other settings", async
     await ensure("topics create t -p 4"),
     /--partitions is 3, not 4/,
   );
-  assert.match(await ensure("logs create l --label a=c"), /a is b, not c/);
+  assert.match(await ensure("topics create l --label a=c"), /a is b, not c/);
   const racing = await Promise.all(
     [1, 2].map(() => cluster.client.topics.ensure("r", { partitionCount: 2 })),
   );
@@ -57,31 +57,31 @@ Deno.test("--if-not-exists keeps what exists, and reports other settings", async
   assert.equal((await run("certs issue root --if-not-exists")).code, 1);
 });
 
-Deno.test("trim --before latest keeps the settings and the withheld records", async () => {
+Deno.test("topics trim --before latest keeps the settings and the withheld records", async () => {
   await using cluster = await TestCluster.start({
     kafkaAddress: KAFKA_LOOPBACK,
   });
   await using kafka = await KafkaClient.connect(cluster.kafkaPort);
   const { client } = cluster;
   const trim = (options: string) =>
-    cluster.run(`trim --before latest ${options} --yes`.split(" "));
+    cluster.run(`topics trim --before latest ${options} --yes`.split(" "));
   const count = async () => (await client.topics.describe("t")).recordCount;
   const configs = { "retention.ms": "86400000" };
   await client.topics.create("t", { partitionCount: 4, configs });
   for (const log of ["t", "t/1", "t/2", "t/3"]) {
     await client.produce("x", { log });
   }
-  assert.match((await trim("-t t --dry-run")).out, /would delete 4 records/);
-  await trim("--log t/1");
+  assert.match((await trim("t --dry-run")).out, /would delete 4 records/);
+  await trim("t -p 1");
   await client.trim({ log: "t/2", before: "latest" });
   assert.equal(await count(), 2);
-  await trim("-t t");
+  await trim("t");
   assert.equal(await count(), 0);
   assert.deepEqual((await client.topics.describe("t")).configs, configs);
 
   const producer = await TransactionalProducer.start(kafka, "billing");
   await producer.send({ topic: "t" }, ["open"]);
-  for (const options of ["-t t", "--log t"]) {
+  for (const options of ["t", "t -p 0"]) {
     assert.match((await trim(options)).err, /stopped before the end of t/);
   }
   assert.equal((await client.logs.describe("t")).lowestOffset, 1);

@@ -12,7 +12,11 @@ Deno.test("describe does not report defaults in place of hidden settings", () =>
       /need describe-configs:orders/,
       user,
     );
-    await expect("logs describe orders", /keeps +unknown without/, user);
-    await expect("logs describe orders --json", /has_hidden_settings/, user);
-    await expect("logs describe orders", /keeps +(?!unknown)\w/);
+    await expect("topics describe orders -p 0", /keeps +unknown without/, user);
+    await expect(
+      "topics describe orders -p 0 --json",
+      /has_hidden_settings/,
+      user,
+    );
+    await expect("topics describe orders -p 0", /keeps +(?!unknown)\w/);
   }));

@@ -116,7 +116,7 @@ Deno.test("reset --by moves relative to the committed offset", async (t) => {
 
   await t.step("a queue and a group with members are rejected", async () => {
     await client.queues.put({ log: "t", queue: "q" });
-    assert.match((await run("cursors reset q -t t --by 1")).err, /as a cursor/);
+    assert.match((await run("groups reset q -t t --by 1")).err, /as a cursor/);
     await group.join("t");
     assert.match((await run("groups reset g --by 1")).err, /it has members/);
   });

@@ -1,4 +1,4 @@
-// Tests of `proglog topics`, and of --topic on `proglog cursors`.
+// Tests of `proglog topics`, and of `proglog groups` on the cursors of a topic.
 
 import assert from "node:assert/strict";
 import { TestCluster } from "../../support/cluster.ts";
@@ -19,8 +19,9 @@ Deno.test("proglog topics changes all partitions of a topic", async (t) => {
       logs.map(async (log) => (await client.logs.describe(log)).retentionMs),
     );
   const readCursors = async () =>
-    (await json("cursors list --topic orders")).cursors
-      .map(({ log, next_offset }) => `${log}@${next_offset}`);
+    (await Array.fromAsync(client.cursors.list()))
+      .filter(({ log }) => log.startsWith("orders"))
+      .map(({ log, nextOffset }) => `${log}@${nextOffset}`);
 
   await t.step("create ignores the retention options of an agent", async () => {
     const line = "topics create orders --partitions 3";
@@ -88,7 +89,7 @@ Deno.test("proglog topics changes all partitions of a topic", async (t) => {
       await client.cursors.put({ log: "u", cursor: "c" });
       await client.produce(["c"], { log: "orders" });
       assert.equal(
-        (await run("cursors reset c --topic orders --to 3")).code,
+        (await run("groups reset c --topic orders --to 3")).code,
         1,
       );
       assert.deepEqual(
@@ -98,9 +99,9 @@ Deno.test("proglog topics changes all partitions of a topic", async (t) => {
     },
   );
 
-  await t.step("cursors reset and delete cover the topic", async () => {
+  await t.step("groups reset and delete cover the topic", async () => {
     const { out } = await run(
-      "cursors reset c --topic orders --to latest --yes",
+      "groups reset c --topic orders --to latest --yes",
       {
         PROGLOG_LOG: "u",
       },
@@ -111,10 +112,10 @@ Deno.test("proglog topics changes all partitions of a topic", async (t) => {
       "orders/1@2",
       "orders/2@2",
     ]);
-    await json("cursors delete c --topic orders --yes");
+    await json("groups delete c --topic orders --yes");
     assert.deepEqual(await readCursors(), []);
-    assert.equal((await json("cursors list --log u")).cursors.length, 1);
-    const { err } = await run("cursors delete c --topic orders");
+    assert.equal((await json("groups list --topic u")).cursors.length, 1);
+    const { err } = await run("groups delete c --topic orders");
     assert.match(err, /no cursor "c" on topic "orders"/);
   });
 
@@ -126,6 +127,6 @@ Deno.test("proglog topics changes all partitions of a topic", async (t) => {
   await t.step("delete removes all partitions", async () => {
     assert.equal((await json("topics delete orders --dry-run")).records, 7);
     await json("topics delete orders --yes");
-    assert.deepEqual((await json("logs list orders")).logs, []);
+    assert.deepEqual((await json("topics list orders")).topics, []);
   });
 });

@@ -27,7 +27,7 @@ Deno.test("expectKeys accounts for open, aborted, committed and packed records",
       }],
     })
       .then(() => "holds", (error) => error.details.kind);
-  await cluster.run(["logs", "create", log, "--compact"]);
+  await cluster.run(["topics", "create", log, "--compact"]);
   await client.produce([..."abc"].map((key) => ({ key, value: "0" })), { log });
   await using kafka = await KafkaClient.connect(cluster.kafkaPort);
   const first = await TransactionalProducer.start(kafka, "first");
@@ -37,21 +37,20 @@ Deno.test("expectKeys accounts for open, aborted, committed and packed records",
     codec: "gzip",
   });
   await second.send({ topic: log }, ["aborted"], { key: "b" });
-  assert.deepEqual([
-    await check("a", 0),
-    await check("b", 1),
-    await check("c", 2),
-  ], ["withheld", "withheld", "holds"]);
+  assert.deepEqual(
+    [await check("a", 0), await check("b", 1), await check("c", 2)],
+    ["withheld", "withheld", "holds"],
+  );
   await second.abort();
   await client.produce({ key: "c", tombstone: true }, { log });
-  assert.deepEqual([await check("b", 1), await check("c", 2)], [
-    "holds",
-    "withheld",
-  ]);
+  assert.deepEqual(
+    [await check("b", 1), await check("c", 2)],
+    ["holds", "withheld"],
+  );
   await first.commit();
   for (const isPacked of [false, true]) {
     if (isPacked) {
-      assert.equal((await cluster.run(["storage", "pack"])).code, 0);
+      assert.equal((await cluster.run(["cluster", "pack"])).code, 0);
     }
     assert.deepEqual([
       await check("a", 3),
@@ -68,7 +67,7 @@ Deno.test("expectKeys accounts for open, aborted, committed and packed records",
 
 Deno.test("proglog transact reads the keys of conditions like those of records", async () => {
   await using cluster = await TestCluster.start();
-  await cluster.run(["logs", "create", log, "--compact"]);
+  await cluster.run(["topics", "create", log, "--compact"]);
   await cluster.client.produce({ key: "k", value: "v" }, { log });
   const check = (condition, line = "transact") =>
     run(
@@ -139,12 +138,15 @@ Deno.test("--idempotency-key appends its input once, also after a restore", asyn
   await using target = await TestCluster.start();
   const file = `${cluster.directory}/backup`;
   assert.equal((await cluster.run(["backup", "take", file])).code, 0);
-  assert.equal((await target.run(["restore", file])).code, 0);
+  assert.equal((await target.run(["backup", "restore", file])).code, 0);
   const { code, out, err } = await run(target, `${line} --delay 1h --json d`);
-  assert.deepEqual([code, JSON.parse(out)], [0, {
-    offset: 0,
-    duplicate: true,
-  }]);
+  assert.deepEqual(
+    [code, JSON.parse(out)],
+    [0, {
+      offset: 0,
+      duplicate: true,
+    }],
+  );
   assert.match(err, /duplicate/);
   assert.deepEqual(await target.values("jobs"), ["a", "b"]);
 });

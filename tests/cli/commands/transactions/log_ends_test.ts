@@ -72,7 +72,7 @@ for (const [name, write] of Object.entries(CONDITIONAL_WRITES)) {
     `${name} rejects a condition if a transaction commits after the read`,
     async ({ client, producer, run }) => {
       const log = "stock";
-      await run("logs create stock --compact");
+      await run("topics create stock --compact");
       const reads = [
         () =>
           assert.rejects(client.get("missing", { log }), { code: "not_found" }),
@@ -209,7 +209,7 @@ testWithAgent(
       await run(`copy ${source} --to copy${n}`);
     }
     for (const position of ["@1h", "latest"]) {
-      await run(`cursors reset c --log orders --to ${position} --yes`);
+      await run(`groups reset c --topic orders --to ${position} --yes`);
       await run(`groups reset g --topic orders --to ${position} --yes`);
       const cursors = client.cursors.list({ log });
       assert.deepEqual(
@@ -267,7 +267,7 @@ testWithAgent(
 testWithAgent(
   "copy fails if an aborted record has taken an offset that it must keep",
   async ({ producer, run }) => {
-    await run("logs create users --compact");
+    await run("topics create users --compact");
     await run("produce --log users --key anna a");
     await run("copy --from users --to mirror");
     await producer.send({ topic: "mirror" }, ["x"], { key: "x" });
@@ -293,7 +293,7 @@ testWithAgent(
     );
     assert.equal((await client.cursors.get({ log, cursor })).nextOffset, 1);
     assert.match(
-      await run(`cursors reset ${cursor} --log orders --to 0`, 1),
+      await run(`groups reset ${cursor} --topic orders --to 0`, 1),
       /open transaction/,
     );
     assert.equal(await producer.commit(), 0);
@@ -310,9 +310,8 @@ testWithAgent(
     const plan = (command: string) => run(`${command} --dry-run`);
     for (
       const command of [
-        "logs delete orders",
         "topics delete orders",
-        "trim --log orders --before 3",
+        "topics trim orders --before 3",
       ]
     ) {
       assert.match(
@@ -324,14 +323,14 @@ testWithAgent(
     // The time must be later than the appends, and must not be in the future.
     await sleep(createScheduler(), 5);
     const time = new Date().toISOString();
-    for (const kind of ["log", "topic"]) {
+    for (const selection of ["orders --partition 0", "orders"]) {
       assert.match(
-        await plan(`trim --${kind} orders --before ${time}`),
+        await plan(`topics trim ${selection} --before ${time}`),
         /stops at an open transaction/,
       );
     }
     assert.doesNotMatch(
-      await plan("trim --log orders --before 1"),
+      await plan("topics trim orders --before 1"),
       /transaction/,
     );
   },
@@ -340,7 +339,7 @@ testWithAgent(
 testWithAgent(
   "backup and a lookup over HTTP report an open transaction",
   async ({ cluster, producer, run }) => {
-    await run("logs create users --compact");
+    await run("topics create users --compact");
     await run("produce --log users --key anna old");
     await producer.send({ topic: "users" }, ["a", "b"], { key: "anna" });
     const backup = `backup take ${cluster.directory}/file --force`;

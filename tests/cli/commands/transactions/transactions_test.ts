@@ -1,4 +1,4 @@
-/** Tests `proglog transactions`, and what `health` and the metrics report of transactions. */
+/** Tests `proglog cluster transactions`, and what `health` and the metrics report of transactions. */
 import assert from "node:assert/strict";
 import { readCodeBlocks } from "../../../support/code_blocks.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
@@ -74,7 +74,7 @@ Deno.test("docs/runbook.md: an abort releases the readers, fences the producer a
   );
   assert.match((await run(abort)).err, /it is aborted, not open/);
   assert.match(
-    (await run("transactions abort other")).err,
+    (await run("cluster transactions abort other")).err,
     /no such transactional ID/,
   );
 });
@@ -101,9 +101,12 @@ Deno.test("transactions.list() follows a trim, a rename, a restart and a deletio
       { logs, withheldRecords },
     ) => [logs, withheldRecords]);
   await (await fixture.startProducer("a\x1b[2J")).send(ORDERS, ["a", "b", "c"]);
-  assert.match((await fixture.run("transactions")).out, /^a\\u\{1b\}\[2J /m);
+  assert.match(
+    (await fixture.run("cluster transactions")).out,
+    /^a\\u\{1b\}\[2J /m,
+  );
   await cluster.client.trim({ log: "orders", before: 2 });
-  assert.equal((await fixture.run("logs rename orders sales")).code, 0);
+  assert.equal((await fixture.run("topics rename orders sales")).code, 0);
   await cluster.stop();
   await cluster.resume();
   assert.deepEqual(await summarize(), [[["sales"], 2]]);
@@ -120,11 +123,11 @@ Deno.test("transactions.list() returns several pages, oldest first", async () =>
   assert.deepEqual((await fixture.list()).map(({ id }) => id), ids);
 });
 
-Deno.test("proglog health names the oldest transaction that has delayed others for five minutes", async () => {
+Deno.test("proglog status --check names the oldest transaction that has delayed others for five minutes", async () => {
   await using fixture = await start();
   const { run, startProducer, scrape } = fixture;
   const findProblem = async () =>
-    JSON.parse((await run("health --json")).out).findings.find((
+    JSON.parse((await run("status --check --json")).out).findings.find((
       { transaction },
     ) => transaction)?.problem;
   await (await startProducer("harmless")).send(ORDERS, []);
@@ -144,8 +147,8 @@ Deno.test("proglog health names the oldest transaction that has delayed others f
     await scrape(),
     /^proglog_transaction_oldest_age_seconds [3-9]\d\d\b/m,
   );
-  assert.equal((await run("health")).code, 3);
-  assert.equal((await run("health --wait")).code, 0);
+  assert.equal((await run("status --check")).code, 3);
+  assert.equal((await run("status --check --wait")).code, 0);
 
   assert.equal(await writer.commit(), 0);
   assert.match(

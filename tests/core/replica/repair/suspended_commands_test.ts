@@ -181,7 +181,7 @@ Deno.test("retention keeps the records of a log whose creation entry is damaged"
   assert.equal(a.replica.sections.logs.findId("hidden"), undefined);
   await world.time.run(20_000);
   world.kill("a");
-  // Restore the segment from a copy, as `proglog log repair` does.
+  // Restore the segment from a copy, as `proglog repair log` does.
   a.disk.put(path, intact);
   await world.open("a");
   assert.deepEqual(readValues(a.replica.log(id)), values);

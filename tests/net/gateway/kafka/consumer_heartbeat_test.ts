@@ -87,9 +87,10 @@ Deno.test("a new topic is divided at once among members with different patterns"
   await withTopic(cluster);
   await first();
   const { members } = cluster.leader.group.coordinator.describe("g").consumer;
-  assert.deepEqual(members.map(({ target }) => target[0]?.partitions), [[0], [
-    1,
-  ]]);
+  assert.deepEqual(members.map(({ target }) => target[0]?.partitions), [
+    [0],
+    [1],
+  ]);
   await cluster.stop();
 });
 
@@ -197,7 +198,7 @@ Deno.test("a group of the consumer protocol commits by topic ID, and is restored
   const file = `${cluster.directory}/all.backup`;
   assert.equal((await cluster.run(["backup", file])).code, 0);
   await cluster.replace();
-  assert.equal((await cluster.run(["restore", file])).code, 0);
+  assert.equal((await cluster.run(["backup", "restore", file])).code, 0);
   await using restored = await KafkaClient.connect(cluster.kafkaPort);
   const group = new GroupClient(restored, "g");
   assert.equal(await group.fetch("orders"), 1);

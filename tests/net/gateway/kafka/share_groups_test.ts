@@ -68,7 +68,7 @@ Deno.test("groups lists a share group once, resets its queue, and deletes it aft
   const file = `${cluster.directory}/all.backup`;
   assert.equal((await cluster.run(["backup", file])).code, 0);
   await cluster.replace();
-  assert.equal((await cluster.run(["restore", file])).code, 0);
+  assert.equal((await cluster.run(["backup", "restore", file])).code, 0);
   assert.deepEqual(await summarize(), ["share", 0, 2]);
   assert.equal((await resetQueue()).code, 0);
   assert.deepEqual(await summarize(), ["share", 0, 3]);

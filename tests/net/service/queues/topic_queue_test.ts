@@ -167,8 +167,8 @@ Deno.test("the limits of a queue last until it is deleted", async () => {
       .map(({ log }) => log);
   await open(client, { limits: { rateMax: 5, resultTtlMs: 60_000n } });
   await produce(client, ["a"], "mail");
-  await run("cursors reset workers --log mail --to earliest --yes");
-  await run("logs rename mail post");
+  await run("groups reset workers --topic mail --to earliest --yes");
+  await run("topics rename mail post");
   await run("topics grow post --partitions 2 --yes");
   await client.queues.put({ ...OPTIONS, log: "post/1" });
   await cluster.stop();
@@ -176,16 +176,16 @@ Deno.test("the limits of a queue last until it is deleted", async () => {
   assert.deepEqual(await listLimited(), ["post", "post/1"]);
 
   await run(`backup ${directory}/all`);
-  await run(`restore ${directory}/all`, other);
-  await run(`restore ${directory}/all --topic post=copy`, other);
+  await run(`backup restore ${directory}/all`, other);
+  await run(`backup restore ${directory}/all --topic post=copy`, other);
   assert.deepEqual(
     await listLimited(other),
     ["copy", "copy/1", "post", "post/1"],
   );
 
-  await run("cursors delete workers --log post --yes");
+  await run("groups delete workers --topic post --partition 0 --yes");
   assert.deepEqual(await listLimited(), ["post/1"]);
-  await run("cursors delete workers --log post/1 --yes");
+  await run("groups delete workers --topic post --partition 1 --yes");
   await open(client, { options: { log: "post" } });
   assert.deepEqual(await listLimited(), []);
 });

@@ -112,7 +112,7 @@ Deno.test("followFile() continues at the end of a restored log", async () => {
     lines.push(`${lines.length + 1}`);
     fixture.write(`${lines.at(-1)}\n`);
     await withCluster(fixture, async ({ follow, run }) => {
-      await run("restore", ...restore);
+      await run("backup", "restore", ...restore);
       assert.deepEqual(await follow("app", lines.at(-1)), lines);
     });
     assert.match(

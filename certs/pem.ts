@@ -5,7 +5,6 @@
  */
 import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
-import { toBase64 } from "../core/bytes/base64.ts";
 import { ProglogError } from "../core/errors.ts";
 import { normalizeLines, readUtf8 } from "../core/text/text_format.ts";
 import { readDer } from "./der.ts";
@@ -130,7 +129,7 @@ export function formatCertificates(
   certificates: readonly X509Certificate[],
 ): string {
   return certificates.map(({ raw }) =>
-    formatBlock("CERTIFICATE", toBase64(raw))
+    formatBlock("CERTIFICATE", raw.toBase64())
   )
     .join("");
 }

@@ -24,8 +24,8 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 26
-      - run: npx --yes deno@2.9.6 task demo
-      - run: npx --yes deno@2.9.6 test -A --no-check --parallel tests/core
+      - run: npx --yes "deno@$(cat .dvmrc)" task demo
+      - run: npx --yes "deno@$(cat .dvmrc)" test -A --no-check --parallel tests/core
 
   # The other jobs run the image without a container runtime.
   container:

@@ -23,7 +23,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 26
-      - run: npx --yes deno@2.9.6 task release:check "$GITHUB_REF_NAME"
+      - run: npx --yes "deno@$(cat .dvmrc)" task release:check "$GITHUB_REF_NAME"
 
   test:
     needs: check
@@ -55,7 +55,7 @@ jobs:
           node-version: 26
           registry-url: ${{ env.NPM_REGISTRY }}
       - run: sudo apt-get update && sudo apt-get install -y minisign
-      - run: npx --yes deno@2.9.6 task release --image "$IMAGE" --repository "$REPOSITORY"
+      - run: npx --yes "deno@$(cat .dvmrc)" task release --image "$IMAGE" --repository "$REPOSITORY"
       - name: Log in to the container registry
         run: docker login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
         env:
@@ -63,7 +63,7 @@ jobs:
       - name: Publish
         id: publish
         run: >-
-          npx --yes deno@2.9.6 task release:publish --image "$IMAGE" --charts "$CHARTS"
+          npx --yes "deno@$(cat .dvmrc)" task release:publish --image "$IMAGE" --charts "$CHARTS"
           --npm-registry "$NPM_REGISTRY" --repository "$REPOSITORY" --outputs "$GITHUB_OUTPUT"
         env:
           GH_TOKEN: ${{ github.token }}

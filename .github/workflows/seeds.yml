@@ -25,6 +25,6 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 26
-      - run: npx --yes deno@2.9.6 task sim:fresh --seeds "$COUNT"
+      - run: npx --yes "deno@$(cat .dvmrc)" task sim:fresh --seeds "$COUNT"
         env:
           COUNT: ${{ inputs.count || '1000' }}

@@ -46,5 +46,5 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 26
-      - run: npx --yes deno@2.9.6 audit --frozen
-      - run: npx --yes deno@2.9.6 audit --frozen --config scripts/tools/tools.json
+      - run: npx --yes "deno@$(cat .dvmrc)" audit --frozen
+      - run: npx --yes "deno@$(cat .dvmrc)" audit --frozen --config scripts/tools/tools.json

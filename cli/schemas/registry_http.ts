@@ -6,7 +6,6 @@
 import { Buffer } from "node:buffer";
 import * as http from "node:http";
 import { decodeCertificates, formatBlock } from "../../certs/pem.ts";
-import { toBase64 } from "../../core/bytes/base64.ts";
 import {
   type ErrorCode,
   isProglogError,
@@ -243,7 +242,7 @@ function readCas(path: string): string {
     suffix: " of the schema registry",
   });
   const blocks = decodeCertificates(pem)
-    .map((der) => formatBlock("CERTIFICATE", toBase64(der)));
+    .map((der) => formatBlock("CERTIFICATE", der.toBase64()));
   if (blocks.length > 0) return blocks.join("");
   throw new ProglogError(
     "invalid_argument",

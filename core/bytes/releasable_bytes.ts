@@ -93,8 +93,6 @@ export function releaseBytes(bytes: Uint8Array): void {
   if (allocation.isOwned || allocation.shared?.size) return;
   allocations.delete(buffer);
   if (!(buffer instanceof ArrayBuffer) || buffer.detached) return;
-  // Node 20, on which the client runs, can only leave it to the garbage collector.
-  if (typeof buffer.transfer !== "function") return;
   const fitsPool = buffer.byteLength >= SIZE_CLASS_BYTES &&
     buffer.byteLength <= Math.min(POOLED_BYTES_MAX, pool.capacityBytes);
   if (!fitsPool) {

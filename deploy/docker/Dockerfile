@@ -8,7 +8,7 @@ FROM --platform=$BUILDPLATFORM docker.io/library/node:26-bookworm-slim AS progra
 ARG TARGETARCH
 WORKDIR /src
 COPY . .
-RUN npx --yes deno@2.9.6 run -A scripts/release/image_files.ts linux-$TARGETARCH /rootfs
+RUN npx --yes "deno@$(cat .dvmrc)" run -A scripts/release/image_files.ts linux-$TARGETARCH /rootfs
 
 FROM --platform=$BUILDPLATFORM docker.io/library/debian:12-slim AS system
 ARG TARGETARCH

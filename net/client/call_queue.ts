@@ -24,7 +24,6 @@ import {
   isRetriable,
   type Repeatable,
 } from "../../core/outcomes.ts";
-import { deferred } from "../../core/timing/deferred.ts";
 import { timeoutError } from "./retry.ts";
 import { toSharedError } from "./shared_rejections.ts";
 
@@ -128,7 +127,7 @@ export class CallQueue<Input extends CallInput, Result> {
 
   #enqueue(input: Input | SingleCall): Promise<unknown> {
     const calledMs = this.#options.clock.monotonicMs();
-    const result = deferred<unknown>();
+    const result = Promise.withResolvers<unknown>();
     this.#calls.push({ input, calledMs, result, mayBeApplied: false });
     if (!this.#isRunning) void this.#run();
     return result.promise;

@@ -2,7 +2,6 @@
  * Opens and reuses the connections of one client, and ensures that all of their
  * servers belong to the same cluster.
  */
-import { deferred } from "../../core/timing/deferred.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import {
@@ -240,7 +239,7 @@ export async function tryWithHedging<T>(
   let firstSuccess: T | undefined;
   const inFlight = new Set<string>();
   const awaitingFirstResult = new Set(addresses);
-  const finished = deferred<void>();
+  const finished = Promise.withResolvers<void>();
   const isFinished = (): boolean =>
     firstSuccess !== undefined || awaitingFirstResult.size === 0;
   const start = async (address: string): Promise<void> => {
@@ -252,7 +251,7 @@ export async function tryWithHedging<T>(
     if (isFinished()) finished.resolve();
   };
   const waitUpToHedgeDelay = async (pending: Promise<void>): Promise<void> => {
-    const hedgeDelay = deferred<void>();
+    const hedgeDelay = Promise.withResolvers<void>();
     const cancel = scheduler.after(HEDGE_DELAY_MS, hedgeDelay.resolve);
     await Promise.race([pending, hedgeDelay.promise]);
     cancel();

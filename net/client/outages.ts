@@ -9,7 +9,6 @@
  * 3. Any other error ends the operation immediately. If the agents now
  *    belong to another cluster, it ends within the client's timeout.
  */
-import { deferred } from "../../core/timing/deferred.ts";
 import type { Clock } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { isOutage } from "../../core/outcomes.ts";
@@ -330,7 +329,7 @@ export class OutagePolicy {
 
   async #raceWithCancellation<T>(operation: Promise<T>): Promise<T> {
     const { signal } = this.#options;
-    const cancelled = deferred<never>();
+    const cancelled = Promise.withResolvers<never>();
     const interrupt = (): void =>
       cancelled.reject(new ProglogError("cancelled", "The reader was stopped"));
     this.#interrupt = interrupt;

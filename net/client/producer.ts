@@ -11,7 +11,6 @@
  * 3. A stream has the stamp of the client's fence. A delayed request is a duplicate
  *    unless the producer has given up on it, so only that raises the epoch.
  */
-import { deferred } from "../../core/timing/deferred.ts";
 import {
   type Checks,
   describeType,
@@ -151,7 +150,7 @@ export class Producer {
   #runPromise: Promise<void> | undefined;
   /** The error with which the producer has failed permanently, if any. */
   #fatalError: ProglogError | undefined;
-  readonly #failed = deferred<void>();
+  readonly #failed = Promise.withResolvers<void>();
   #isClosing = false;
   /** Whether requests are sent one at a time, to find the one that is too large. */
   #isIsolating = false;

@@ -8,7 +8,6 @@
  * is partitioned.
  */
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
-import { deferred } from "../../core/timing/deferred.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {
@@ -412,14 +411,15 @@ export async function* streamResponses(
   try {
     for (let isFirst = true;; isFirst = false) {
       const nextResponse = responses.next();
-      const { done, value } = await (mayBeIdle && !isFirst
-        ? nextResponse
-        : awaitWithHealthChecks(retry.withDeadline(nextResponse), {
-          pool,
-          scheduler,
-          address,
-          kind,
-        }));
+      const { done, value } =
+        await (mayBeIdle && !isFirst
+          ? nextResponse
+          : awaitWithHealthChecks(retry.withDeadline(nextResponse), {
+            pool,
+            scheduler,
+            address,
+            kind,
+          }));
       if (done) {
         break;
       }
@@ -533,7 +533,7 @@ class ServerDiscovery {
    * otherwise the symptom.
    */
   async probe(address: string): Promise<"healthy" | PartitionSymptom> {
-    const timeout = deferred<PartitionSymptom>();
+    const timeout = Promise.withResolvers<PartitionSymptom>();
     const cancel = this.#scheduler.after(
       HEDGE_DELAY_MS,
       () => timeout.resolve("silent"),

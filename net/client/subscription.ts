@@ -25,7 +25,6 @@ import {
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import { isOutage } from "../../core/outcomes.ts";
-import { deferred } from "../../core/timing/deferred.ts";
 import { sleep } from "../../core/timing/time.ts";
 import { offsetAfter } from "../../core/log/record/batch_offsets.ts";
 import type { BidiCall, GrpcClient } from "../protocol/grpc/grpc_client.ts";
@@ -500,7 +499,7 @@ export class Subscription
         if (retry.isCancelled) return;
         failure = explainDeletedRecords(asProglogError(error), log);
       }
-      if (!retry.isCancelled) this.#leaseAnswer ??= deferred();
+      if (!retry.isCancelled) this.#leaseAnswer ??= Promise.withResolvers();
       await retry.backOff(failure);
     }
   }
@@ -583,11 +582,14 @@ export class Subscription
   /** Runs one Subscribe call: waits for the lease, then yields batches. */
   async *#runCall(): AsyncGenerator<ConsumeBatch> {
     const retry = this.#reconnect;
-    const responses = streamResponses({ ...this.#deps, retry }, {
-      kind: "write",
-      mayBeIdle: true,
-      open: (client) => this.#openCall(client),
-    });
+    const responses = streamResponses(
+      { ...this.#deps, retry },
+      {
+        kind: "write",
+        mayBeIdle: true,
+        open: (client) => this.#openCall(client),
+      },
+    );
     try {
       for await (const response of responses) {
         // Any response counts as success, because a subscriber may wait hours

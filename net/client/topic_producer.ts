@@ -9,7 +9,6 @@ import {
   withOutcome,
 } from "../../core/errors.ts";
 import { isInvalidRequest } from "../../core/outcomes.ts";
-import { deferred } from "../../core/timing/deferred.ts";
 import { joinRecords } from "../rpc/log_messages.ts";
 import { producerEndedError } from "./producer.ts";
 import { readSendOptions, type RecordOptions } from "./record_options.ts";
@@ -106,7 +105,7 @@ export class TopicProducer {
         { details: { kind: "producer_full" } },
       );
     }
-    const result = deferred<TopicAccepted>();
+    const result = Promise.withResolvers<TopicAccepted>();
     this.#pending.push({
       ...encoded,
       fitsCompactedTopic: fitsCompactedTopic(encoded),

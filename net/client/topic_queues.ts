@@ -24,9 +24,7 @@ export async function createTopicQueues(
   topic: TopicInfo,
   options: QueueOptions,
 ): Promise<void> {
-  // Node 20 lacks `Array.fromAsync`.
-  const all: QueueInfo[] = [];
-  for await (const info of queues.list()) all.push(info);
+  const all = await Array.fromAsync(queues.list());
   const existing = new Map(
     all.filter(({ queue }) => queue === options.queue)
       .map((info) => [info.log, info]),

@@ -14,7 +14,6 @@ import {
   readOptions,
 } from "../../core/text/arguments.ts";
 import { forEachConcurrently } from "../../core/timing/concurrency.ts";
-import { deferred } from "../../core/timing/deferred.ts";
 import { sleep } from "../../core/timing/time.ts";
 import { isOutage } from "../../core/outcomes.ts";
 import { asProglogError } from "../rpc/error_status.ts";
@@ -514,7 +513,7 @@ export class TopicSubscription
       lease.holdsLease ? [{ partition, offset: lease.nextDeliveryOffset }] : []
     );
     if (offsets.length === 0 || this.#unanswered.size > 0) {
-      const changed = deferred<void>();
+      const changed = Promise.withResolvers<void>();
       signal.addEventListener("abort", () => changed.resolve());
       return await changed.promise;
     }

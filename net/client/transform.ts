@@ -21,7 +21,6 @@ import {
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { deferred } from "../../core/timing/deferred.ts";
 import { sleep } from "../../core/timing/time.ts";
 import { emitWarning } from "../os/options.ts";
 import type { NewJob } from "./new_jobs.ts";
@@ -135,11 +134,15 @@ export async function transform<
     options: Omit<Options, "recordsMax" | "onCommit">,
   ) => Subscribe<Input>,
 ): Promise<void> {
-  readOptions(options, {
-    ...subscribeChecks,
-    recordsMax: checkRecordsMax,
-    onCommit: optional(callback()),
-  }, { call: "transform()", results: CURSOR_RESULTS });
+  readOptions(
+    options,
+    {
+      ...subscribeChecks,
+      recordsMax: checkRecordsMax,
+      onCommit: optional(callback()),
+    },
+    { call: "transform()", results: CURSOR_RESULTS },
+  );
   const { recordsMax, onCommit, ...subscribeOptions } = Object(
     options,
   ) as Options;
@@ -217,7 +220,7 @@ class Session<Input extends PartitionRecord> {
   readonly #ended = new AbortController();
   #batch: Input[] = [];
   #batchBytes = 0;
-  #changed = deferred<void>();
+  #changed = Promise.withResolvers<void>();
 
   constructor(task: TransformTask<Input>) {
     this.#task = task;
@@ -360,12 +363,14 @@ class Session<Input extends PartitionRecord> {
       const heartbeatCount = handlerMs / (this.#task.leaseMs / 3);
       if (heartbeatCount < 2) this.#warn("Subscribing again", error);
       else if (count > 1) this.#shrink(count / heartbeatCount, error);
-      else {this.#warn(
+      else {
+        this.#warn(
           `Subscribing again after one record took ${
             Math.round(handlerMs)
           } ms, which may need a longer lease`,
           error,
-        );}
+        );
+      }
     }
     this.#end();
   }
@@ -406,7 +411,7 @@ class Session<Input extends PartitionRecord> {
 
   #notify(): void {
     this.#changed.resolve();
-    this.#changed = deferred();
+    this.#changed = Promise.withResolvers();
   }
 }
 

@@ -3,7 +3,6 @@
  * with exponential backoff, until one responds or the timeout expires. Each
  * failed round is reported to `onNotice`.
  */
-import { deferred } from "../../core/timing/deferred.ts";
 import {
   type Endpoint,
   formatEndpoint,
@@ -65,11 +64,13 @@ export async function joinCluster(
   request: JoinRequest,
 ): Promise<JoinOutcome> {
   const { scheduler } = request.environment;
-  const interruption = deferred<"timed_out" | "stopped">();
+  const interruption = Promise.withResolvers<"timed_out" | "stopped">();
   const cancelTimer = request.timeoutMs === undefined
     ? () => {}
-    : scheduler.after(request.timeoutMs, () =>
-      interruption.resolve("timed_out"));
+    : scheduler.after(
+      request.timeoutMs,
+      () => interruption.resolve("timed_out"),
+    );
   const onStop = () => interruption.resolve("stopped");
   request.stopSignal.addEventListener("abort", onStop);
   try {
@@ -165,7 +166,7 @@ function startDelay(
   delayMs: number,
   scheduler: Scheduler,
 ): { promise: Promise<"waited">; cancelTimer: () => void } {
-  const { promise, resolve } = deferred<"waited">();
+  const { promise, resolve } = Promise.withResolvers<"waited">();
   return {
     promise,
     cancelTimer: scheduler.after(delayMs, () => resolve("waited")),

@@ -3,8 +3,6 @@
  * incoming queries to the local keyring, and aggregates the responses to
  * outgoing ones.
  */
-import { deferred } from "../../core/timing/deferred.ts";
-import { toBase64 } from "../../core/bytes/base64.ts";
 import type {
   GossipEvent,
   ReceivedQuery,
@@ -58,7 +56,7 @@ async function applyKeyOperation(
     if (key === undefined) {
       return createFailureResponse("the request is malformed");
     }
-    const text = toBase64(key);
+    const text = key.toBase64();
     if (operation === "install") await keys.add(text);
     else if (operation === "use") await keys.use(text);
     else await keys.remove(text);
@@ -78,7 +76,7 @@ function createFailureResponse(message: string): KeyResponse {
 export class KeyResponseCollector {
   readonly #nodeCount: number;
   readonly #responses = new Map<string, KeyResponse>();
-  readonly #pendingReport = deferred<KeyReport>();
+  readonly #pendingReport = Promise.withResolvers<KeyReport>();
 
   constructor(nodeCount: number) {
     this.#nodeCount = nodeCount;

@@ -4,7 +4,6 @@
  * events and resets the timer. The sockets and the clock are injected, so the
  * simulator runs this code unchanged.
  */
-import { deferred } from "../../core/timing/deferred.ts";
 import { type Bytes, bytes, listOf, text } from "../../core/text/arguments.ts";
 import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
@@ -185,7 +184,7 @@ export class GossipNode {
    */
   async leave(): Promise<void> {
     if (this.#pendingLeave === undefined) {
-      const { promise, resolve } = deferred<void>();
+      const { promise, resolve } = Promise.withResolvers<void>();
       this.#pendingLeave = { promise, resolve };
       this.#handleInput((serf, nowMs) => serf.leave(nowMs));
     }
@@ -307,17 +306,20 @@ export class GossipNode {
     checkName(name);
     const label = new TextEncoder().encode(this.#options.label ?? "");
     const { identityTag, plainInput = "refused" } = this.#options;
-    return new Serf({
-      name,
-      tags,
-      ...(identityTag === undefined ? {} : { identityTag }),
-      timings,
-      serfTimings,
-      advertiseAddress: parseIp(advertise.host)!,
-      advertisePort: advertise.port,
-      envelope: { label, cipher, plainInput },
-      streamCompression: this.#options.streamCompression ?? "lzw",
-    }, { random, nowMs: clock.monotonicMs(), wallMs: clock.wallMs() });
+    return new Serf(
+      {
+        name,
+        tags,
+        ...(identityTag === undefined ? {} : { identityTag }),
+        timings,
+        serfTimings,
+        advertiseAddress: parseIp(advertise.host)!,
+        advertisePort: advertise.port,
+        envelope: { label, cipher, plainInput },
+        streamCompression: this.#options.streamCompression ?? "lzw",
+      },
+      { random, nowMs: clock.monotonicMs(), wallMs: clock.wallMs() },
+    );
   }
 
   async #resolveAdvertised(local: Endpoint): Promise<Endpoint> {
@@ -345,7 +347,7 @@ export class GossipNode {
    * success.
    */
   #joinOnce(to: Endpoint): Promise<string | undefined> {
-    const { promise, resolve } = deferred<string | undefined>();
+    const { promise, resolve } = Promise.withResolvers<string | undefined>();
     const address = formatEndpoint(to);
     const waiter = (event: GossipEvent) => {
       if (event.kind !== "join_attempt") return;

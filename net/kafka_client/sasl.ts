@@ -1,6 +1,5 @@
 /** Logs in to a broker with PLAIN (RFC 4616) or SCRAM (RFC 5802). */
 import { Buffer } from "node:buffer";
-import { toBase64 } from "../../core/bytes/base64.ts";
 import { ProglogError } from "../../core/errors.ts";
 import * as scram from "../passwords.ts";
 import { KAFKA_ERROR } from "../protocol/kafka/error_codes.ts";
@@ -73,7 +72,7 @@ async function runScram(
     scram.hmac(mechanism, key, `${first},${challenge},${final}`);
   const clientKey = scram.hmac(mechanism, salted, "Client Key");
   const proof = sign(storedKey).map((byte, at) => byte ^ clientKey[at]!);
-  const reply = await exchange(`${final},p=${toBase64(proof)}`);
+  const reply = await exchange(`${final},p=${proof.toBase64()}`);
   if (reply.split(",")[0] !== formatServerFinal(sign(serverKey))) {
     fail("its SCRAM signature is wrong, so it does not know the password");
   }

@@ -65,12 +65,8 @@ const SQLITE_BUSY = 5;
  * each other.
  */
 function tryLockWithSqlite(path: string): FileLock | undefined {
-  // Node 20 has neither `getBuiltinModule` nor `node:sqlite`.
-  const sqlite = process.getBuiltinModule?.("node:sqlite");
-  if (sqlite === undefined) {
-    throw new Error("the log engine needs Node 22.13 or later, or Deno");
-  }
-  const { DatabaseSync } = sqlite;
+  // An import would load SQLite on Deno too.
+  const { DatabaseSync } = process.getBuiltinModule("node:sqlite");
   const database = new DatabaseSync(path);
   try {
     // Keep the journal in memory, so that no unexpected file appears in the

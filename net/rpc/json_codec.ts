@@ -18,7 +18,6 @@ import {
   toJsonString,
 } from "@bufbuild/protobuf";
 import { anyUnpack } from "@bufbuild/protobuf/wkt";
-import { toBase64 } from "../../core/bytes/base64.ts";
 import { getErrorMessage, ProglogError } from "../../core/errors.ts";
 import { StatusSchema } from "./gen/google/rpc/status_pb.ts";
 import { listProtoFiles } from "./descriptors.ts";
@@ -158,7 +157,7 @@ export class JsonCodec {
     const registry = this.#descriptors;
     return fromBinary(StatusSchema, status).details.map((detail) => {
       const type = detail.typeUrl.slice(detail.typeUrl.lastIndexOf("/") + 1);
-      const value = toBase64(detail.value).replace(/=+$/, "");
+      const value = detail.value.toBase64({ omitPadding: true });
       const message = anyUnpack(detail, registry);
       const schema = registry.getMessage(type);
       return message === undefined || schema === undefined
@@ -218,7 +217,7 @@ function isBase64(text: string): boolean {
 
 function formatBase64Error(field: string, text: string): string {
   const example = text.length > ECHOED_CHARS_MAX ? "hello" : text;
-  const base64 = toBase64(new TextEncoder().encode(example));
+  const base64 = new TextEncoder().encode(example).toBase64();
   return `${field} is base64: for the text ${
     JSON.stringify(example)
   } write "${base64}"`;

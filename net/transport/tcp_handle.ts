@@ -7,6 +7,9 @@
  * - The `onread` option reads into the caller's memory, but it is not available for an
  *   accepted socket, and does not apply to ciphertext.
  * - Deno never frees a TLS socket that closes before it has connected.
+ *
+ * socket_reader_test.ts, abort_socket_test.ts and failed_handshakes_test.ts fail if a
+ * version of Deno lacks these internals.
  */
 import type { Socket } from "node:net";
 import process from "node:process";
@@ -43,8 +46,8 @@ interface StreamHandle extends Omit<TcpHandle, "reset"> {
 }
 
 const STREAM_METHODS = ["readStop", "readStart", "onread", "useUserBuffer"];
-/** The versions of Deno whose handles are known to call `onread` as expected here. */
-const KNOWN_VERSIONS = /^2\.9\./;
+/** Node's handles have methods of the same names, which follow other conventions. */
+const IS_DENO = "deno" in process.versions;
 /** The size of a read beneath TLS, which bounds the input that follows a pause. */
 const CIPHERTEXT_BYTES = 64 * 1024;
 
@@ -92,7 +95,7 @@ interface OwnedHandle {
  * its native handle would keep it alive, at about 10 kB of heap for each attempt.
  */
 export function freeWhenClosed(socket: TLSSocket): void {
-  if (!KNOWN_VERSIONS.test(process.versions["deno"] ?? "")) return;
+  if (!IS_DENO) return;
   const handle = getProperty(socket, "_handle");
   if (!hasMethods<OwnedHandle>(handle, ["setHandle"])) return;
   socket.once("close", () => handle.setHandle(NO_OWNER));
@@ -116,7 +119,7 @@ function replaceOnRead(
 
 /** Returns a function for the size of the current read, which is negative for an error. */
 function findReadCount(): (() => number) | undefined {
-  if (!KNOWN_VERSIONS.test(process.versions["deno"] ?? "")) return undefined;
+  if (!IS_DENO) return undefined;
   const binding: unknown = Reflect.get(process, "binding")?.("stream_wrap");
   const state = getProperty(binding, "streamBaseState");
   const index = getProperty(binding, "kReadBytesOrError");

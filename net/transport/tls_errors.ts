@@ -132,15 +132,13 @@ function explainVerification(code: string, message = code): string {
     case "UNABLE_TO_VERIFY_LEAF_SIGNATURE":
       // The runtime reports this code for each of these causes.
       return "the certificate is not signed by the given CA, or it has expired, or its algorithm is not supported, or its holder must also send the intermediate CA";
+    case "UNABLE_TO_GET_ISSUER_CERT":
     case "UNABLE_TO_GET_ISSUER_CERT_LOCALLY":
       return "the certificate is not signed by the given CA, or its holder must also send an intermediate CA";
     case "SELF_SIGNED_CERT_IN_CHAIN":
     case "DEPTH_ZERO_SELF_SIGNED_CERT":
     case "CERT_SIGNATURE_FAILURE":
       return "the certificate is not signed by the given CA";
-    case "UNABLE_TO_GET_ISSUER_CERT":
-      // Node before 20.18 and 22.9 accepts only a root as a trust anchor.
-      return "the certificate is not signed by the given CA alone: the CA file has its issuer, but not the root above it";
     case "CERT_HAS_EXPIRED":
       return "the certificate has expired, or one of its CAs has";
     case "CERT_NOT_YET_VALID":

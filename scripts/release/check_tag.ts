@@ -5,6 +5,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { PUBLIC_KEY_FILE } from "./files.ts";
+import { formatRuntimeTitle } from "./licenses/bundled_packages.ts";
+
+const RUNTIME_NOTICES_FILE = "scripts/release/licenses/runtime.txt";
 
 /** Returns the reasons why the checkout in `root` cannot be released under `tag`. */
 export function findTagProblems(
@@ -28,6 +31,12 @@ export function findTagProblems(
   if (!existsSync(join(root, PUBLIC_KEY_FILE))) {
     problems.push(
       `${PUBLIC_KEY_FILE} is missing: see "Releasing" in CONTRIBUTING.md`,
+    );
+  }
+  const denoVersion = read(".dvmrc").trim();
+  if (!read(RUNTIME_NOTICES_FILE).startsWith(formatRuntimeTitle(denoVersion))) {
+    problems.push(
+      `${RUNTIME_NOTICES_FILE} lacks the notices of Deno ${denoVersion}: run \`deno task gen:notices\``,
     );
   }
   return problems;

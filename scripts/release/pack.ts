@@ -11,7 +11,7 @@ import { runProgram } from "../tools/run_program.ts";
 import { createTarball, extractTarball } from "./tarball.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
-const NODE_VERSION_MIN = "20.15";
+const NODE_VERSION_MIN = "26";
 
 /** Writes the client package to the tarball `target`. `repository` is the URL of its source. */
 export async function packClient(

@@ -5,6 +5,7 @@
  */
 import { basename, join } from "node:path";
 import {
+  formatRuntimeTitle,
   readSupplement,
   RUNTIME_NOTICES_URL,
 } from "./licenses/bundled_packages.ts";
@@ -112,7 +113,7 @@ async function main(): Promise<void> {
     const batch = crates.slice(start, start + DOWNLOADS_MAX);
     components.push(...await Promise.all(batch.map(readCrate)));
   }
-  const introduction = `The executable also contains Deno ${version}.
+  const introduction = `${formatRuntimeTitle(version)}
 
 Deno is built from the following crates, whose source is on https://crates.io.
 The list includes crates that only its build, its tests or other systems use.

@@ -4,10 +4,10 @@ import { dirname, join } from "node:path";
 import { VERSION } from "../../net/version.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import { allOf, succeeds, testWith } from "../support/requirements.ts";
-import { INTEROP_DIRECTORY, oldestNode } from "./programs.ts";
+import { INTEROP_DIRECTORY, nodeRuntime } from "./programs.ts";
 
 const ROOT = join(INTEROP_DIRECTORY, "../..");
-const node = oldestNode();
+const node = nodeRuntime();
 const GIT_CHECKOUT = {
   name: "a git checkout",
   isMet: succeeds("git", ["-C", ROOT, "rev-parse", "HEAD"]),
@@ -82,13 +82,11 @@ async function commitWorkingTree(repository: string): Promise<string> {
   }
   const author = ["-c", "user.name=test", "-c", "user.email=test@example.com"];
   for (
-    const args of [["init"], ["add", "."], [
-      ...author,
-      "commit",
-      "--no-gpg-sign",
-      "-m",
-      "test",
-    ]]
+    const args of [
+      ["init"],
+      ["add", "."],
+      [...author, "commit", "--no-gpg-sign", "-m", "test"],
+    ]
   ) {
     await run("git", args, repository);
   }

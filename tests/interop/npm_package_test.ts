@@ -1,6 +1,6 @@
 /**
  * Tests the npm package as a user gets it: packed, installed, and used on Node
- * 20 against a real agent. The examples in its README are run verbatim.
+ * against a real agent. The examples in its README are run verbatim.
  */
 import assert from "node:assert/strict";
 import { basename, join } from "node:path";
@@ -9,10 +9,10 @@ import { program, Workspace } from "../e2e/support/process.ts";
 import { listCalls } from "../net/client/public_calls.mjs";
 import { readCodeBlocks } from "../support/code_blocks.ts";
 import { testWith } from "../support/requirements.ts";
-import { INTEROP_DIRECTORY, oldestNode } from "./programs.ts";
+import { INTEROP_DIRECTORY, nodeRuntime } from "./programs.ts";
 
 const README = join(INTEROP_DIRECTORY, "../../net/client/README.md");
-const node = oldestNode();
+const node = nodeRuntime();
 
 /**
  * Runs `test` in a new project that has installed the package from its tarball.
@@ -219,7 +219,7 @@ console.log("open again");
 
 testWith(
   node,
-  "the npm package works on Node 20 as documented",
+  "the npm package works on Node as documented",
   (t) =>
     withProject(async (project) => {
       const agent = await project.workspace.agent();
@@ -232,8 +232,10 @@ testWith(
         const printed = await project.run(node.path, ["first.mjs"], address);
         assert.equal(printed, "appended at 0\n0 hello\n");
       });
-      await t.step("every public call runs on Node", () =>
-        runPublicCalls(project));
+      await t.step(
+        "every public call runs on Node",
+        () => runPublicCalls(project),
+      );
       await t.step("the same example runs on Deno", async () => {
         const printed = await project.run(
           Deno.execPath(),
@@ -250,8 +252,10 @@ testWith(
           `302 ${sum}\nreader 5\ntrue permission_denied not_done\n`;
         assert.equal(printed, expectedOutput);
       });
-      await t.step("the example of docs/clients.md runs", () =>
-        runGuideExample(project, address));
+      await t.step(
+        "the example of docs/clients.md runs",
+        () => runGuideExample(project, address),
+      );
       await t.step("a config file and a token work", async () => {
         const { workspace } = project;
         const issued = await workspace.run(["tokens", "issue", "root"]);
@@ -282,8 +286,7 @@ testWith(
         const program = ["run", "-A", "log.mjs"];
         const printed = await project.run(Deno.execPath(), program);
         assert.equal(printed, "locked\nopen again\n");
-        const message = /the log engine needs Node 22.13 or later, or Deno/;
-        await assert.rejects(project.run(node.path, ["log.mjs"]), message);
+        assert.equal(await project.run(node.path, ["log.mjs"]), printed);
       });
       for (const [name, expected] of LIBRARY_EXAMPLES) {
         const file = `${name}.mjs`;
@@ -294,10 +297,7 @@ testWith(
             file,
           );
           await project.write(file, await Deno.readTextFile(example));
-          const [program, ...args] = name === "log"
-            ? [Deno.execPath(), "run", "-A"]
-            : [node.path];
-          assert.match(await project.run(program, [...args, file]), expected);
+          assert.match(await project.run(node.path, [file]), expected);
         });
       }
       await t.step("every entry point has types", async () => {

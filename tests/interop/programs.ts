@@ -4,6 +4,7 @@
  * them into a cache on first use.
  */
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { pathExists } from "../../net/os/files.ts";
 import { LINUX, succeeds } from "../support/requirements.ts";
@@ -291,17 +292,13 @@ export function grpcJsEnvironment(): Record<string, string> {
   return { NODE_PATH: join(cacheDirectory("grpc_js"), "node_modules") };
 }
 
-/**
- * Requires the oldest Node version that the client supports, from the npm
- * package `node`.
- */
-export function oldestNode() {
-  return {
-    name: "Node 20",
-    path: join(cacheDirectory("node20"), "node_modules/.bin/node"),
-    isMet: ensureInstalled("node20", ["node@20.15"]),
-    remedy: "npm, and its registry with the package node@20.15",
-  };
+/** Requires the Node on PATH. Its `path` is empty if there is none. */
+export function nodeRuntime() {
+  const isMet = succeeds("node", ["--version"]);
+  const path = isMet
+    ? execFileSync("node", ["--print", "process.execPath"]).toString().trim()
+    : "";
+  return { name: "Node", path, isMet, remedy: "Node 26 with npm" };
 }
 
 const STREAMS_SUITE = "@durable-streams/server-conformance-tests";

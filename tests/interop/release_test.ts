@@ -129,7 +129,7 @@ Deno.test("compile() embeds the licence notices in a native executable", async (
     const text = Deno.readTextFileSync(output);
     for (
       const title of [
-        `Deno ${Deno.version.deno} (MIT)`,
+        `The executable also contains Deno ${Deno.version.deno}.`,
         "End of third-party notices",
       ]
     ) {

@@ -13,7 +13,7 @@ import {
   CHROMIUM,
   chromium,
   INTEROP_DIRECTORY,
-  oldestNode,
+  nodeRuntime,
   workerd,
 } from "./programs.ts";
 
@@ -77,7 +77,7 @@ Deno.test("the resumable store runs in other runtimes", async (t) => {
         `http://${address}`,
       ];
       const call = (prefix) => `run(${JSON.stringify(urls)}, "${prefix}")`;
-      const [node, worker] = [oldestNode(), workerd()];
+      const [node, worker] = [nodeRuntime(), workerd()];
       await stepWith(t, node, "Node", async () => {
         const file = join(directory, "node.mjs");
         await Deno.writeTextFile(
@@ -95,8 +95,8 @@ Deno.test("the resumable store runs in other runtimes", async (t) => {
       await stepWith(t, worker, "workerd", async () => {
         const module = `${script}
 export default { fetch: async () => new Response(await ${
-          call("worker")
-        }.catch((error) => error.stack)) };`;
+  call("worker")
+}.catch((error) => error.stack)) };`;
         assert.equal(
           await runInWorkerd(worker.path, directory, module),
           EXPECTED,

@@ -19,10 +19,10 @@ import {
   chromium,
   kcat,
   namespaces,
-  oldestNode,
+  nodeRuntime,
 } from "./programs.ts";
 
-const node = oldestNode();
+const node = nodeRuntime();
 /** The programs besides Node that the tutorial, npm and the package need. */
 const PROGRAMS = [
   "npm",

@@ -141,7 +141,7 @@ Deno.test("the README's set-up commands are the demo, and the test command of .c
   const { code } = (await readCodeBlocks("README.md"))
     .find(({ name }) => name === "set-up")!;
   const script = read(".ci/run");
-  const deno = /npx --yes deno@\S+/.exec(script)![0];
+  const deno = `npx --yes deno@${read(".dvmrc").trim()}`;
   assert.deepEqual(code.replace(/ +#.*/g, "").trim().split("\n"), [
     `${deno} task demo`,
     `${deno} task test`,

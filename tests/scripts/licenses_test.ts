@@ -2,16 +2,15 @@
 import assert from "node:assert/strict";
 import {
   readLicense,
+  renderNotices,
   RUNTIME_NOTICES_URL,
 } from "../../scripts/release/licenses/bundled_packages.ts";
 import { formatNotices } from "../../scripts/release/licenses/notices.ts";
 
-Deno.test("the notices of the runtime are those of this version of Deno", () => {
-  const [title] = Deno.readTextFileSync(RUNTIME_NOTICES_URL).split("\n");
-  assert.ok(
-    title.endsWith(` Deno ${Deno.version.deno}.`),
-    "run `deno task gen:notices`",
-  );
+Deno.test("renderNotices() names the running Deno, and includes the notices of the runtime", () => {
+  const text = renderNotices([], { hasRuntime: true });
+  assert.ok(text.includes(`Deno ${Deno.version.deno}.`));
+  assert.ok(text.includes(Deno.readTextFileSync(RUNTIME_NOTICES_URL)));
 });
 
 Deno.test("readLicense() refuses a package without a licence or its text", () => {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { packChart, readChartImage } from "../../scripts/release/chart.ts";
+import { formatRuntimeTitle } from "../../scripts/release/licenses/bundled_packages.ts";
 import { findTagProblems } from "../../scripts/release/check_tag.ts";
 import { isOnLoopback } from "../../scripts/release/oci_repository.ts";
 import { parsePublishOptions } from "../../scripts/release/publish/main.ts";
@@ -10,12 +11,15 @@ import {
   publishMissing,
 } from "../../scripts/release/publish/publication.ts";
 
-Deno.test("findTagProblems() checks the version, the changelog and the public key", () => {
+Deno.test("findTagProblems() checks the version, the changelog, the public key and the notices", () => {
   const root = Deno.makeTempDirSync();
   const write = (name: string, text: string) =>
     Deno.writeTextFileSync(join(root, name), text);
   try {
     write("deno.json", '{ "version": "1.2.3" }');
+    write(".dvmrc", "4.5.6\n");
+    Deno.mkdirSync(join(root, "scripts/release/licenses"), { recursive: true });
+    write("scripts/release/licenses/runtime.txt", formatRuntimeTitle("4.5.6"));
     write("CHANGELOG.md", "# Changelog\n\n## 1.2.3 (unreleased)\n\n## 1.2.2\n");
     const [tag, changelog, key] = findTagProblems({ root, tag: "v1.2.30" });
     assert.match(tag, /the tag must be v1\.2\.3$/);
@@ -26,6 +30,8 @@ Deno.test("findTagProblems() checks the version, the changelog and the public ke
     assert.equal(findTagProblems({ root, tag: "v1.2.3" }).length, 1);
     write("CHANGELOG.md", "# Changelog\r\n\r\n## 1.2.3\r\n");
     assert.deepEqual(findTagProblems({ root, tag: "v1.2.3" }), []);
+    write(".dvmrc", "4.5.60\n");
+    assert.equal(findTagProblems({ root, tag: "v1.2.3" }).length, 1);
   } finally {
     Deno.removeSync(root, { recursive: true });
   }

@@ -294,7 +294,6 @@ function storeFlag(bit: number): Translation {
   };
 }
 
-/** Decodes base64. Node 20 lacks `Uint8Array.fromBase64`, and uses the slower `atob`. */
 function decodeBase64(value: unknown, name: string): Uint8Array {
   if (typeof value !== "string") {
     throw invalidArgumentError(name, {
@@ -303,8 +302,7 @@ function decodeBase64(value: unknown, name: string): Uint8Array {
     });
   }
   try {
-    const native = Uint8Array as { fromBase64?(text: string): Uint8Array };
-    return native.fromBase64?.(value) ?? encodeLatin1(atob(value));
+    return Uint8Array.fromBase64(value);
   } catch {
     throw invalidArgumentError(name, {
       actual: "other text",

@@ -12,7 +12,6 @@ import type {
   CommandResult,
   ProducerMark,
 } from "../../cluster/replicated_state.ts";
-import { deferred } from "../../timing/deferred.ts";
 import type { ProglogError } from "../../errors.ts";
 import {
   LOG_START,
@@ -392,7 +391,7 @@ abstract class SingleRequestEntry<T> extends LocalEntry {
   constructor(owner: EntryOwner) {
     super();
     this.#owner = owner;
-    const { promise, resolve, reject } = deferred<T>();
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
     this.result = promise;
     this.#resolve = resolve;
     this.#reject = reject;

@@ -3,7 +3,6 @@
  * Readers at the same position receive the same batch object from the service,
  * so each batch is encoded only once.
  */
-import { toBase64 } from "../../../core/bytes/base64.ts";
 import {
   concatBytes,
   EMPTY_BYTES,
@@ -300,7 +299,7 @@ function encodeMessages(
   format: "json" | "base64",
 ): string {
   if (messages.length === 0) return "";
-  if (format === "base64") return toBase64(concatBytes(messages));
+  if (format === "base64") return concatBytes(messages).toBase64();
   return new TextDecoder().decode(joinMessages(messages, "application/json"));
 }
 

@@ -3,7 +3,6 @@
  * one is dialled when all are full. Concurrent callers share one dial. The pool
  * is used by the client and by nodes that forward requests to the leader.
  */
-import { deferred } from "../../../core/timing/deferred.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import type { GrpcClient } from "./grpc_client.ts";
 
@@ -205,7 +204,7 @@ export class ConnectionPool {
   #dialOnce(address: string): Promise<PooledConnection> {
     const pendingDial = this.#dialling.get(address);
     if (pendingDial !== undefined) return pendingDial.promise;
-    const abandoned = deferred<never>();
+    const abandoned = Promise.withResolvers<never>();
     const promise = Promise.race([this.#dial(address), abandoned.promise])
       .finally(() => this.#dialling.delete(address));
     this.#dialling.set(address, { promise, abandon: abandoned.reject });

@@ -3,7 +3,6 @@
  * server's first SETTINGS frame arrives, so a rejected client certificate fails
  * the dial rather than the first call.
  */
-import { deferred } from "../../../core/timing/deferred.ts";
 import { formatEndpoint } from "../../../core/address.ts";
 import type { Socket } from "node:net";
 import type { Trace } from "../../../core/trace.ts";
@@ -101,7 +100,7 @@ export class GrpcLink {
   readonly #options: DialOptions;
   readonly #deadlines: DeadlineQueue;
   readonly #pump: SocketPump;
-  readonly #ready = deferred<void>();
+  readonly #ready = Promise.withResolvers<void>();
   #socketError: Error | undefined;
 
   constructor(options: DialOptions, socket: Socket) {

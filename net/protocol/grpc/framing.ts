@@ -9,7 +9,6 @@
  *
  * Messages that arrive within one chunk may share a buffer.
  */
-import { deferred } from "../../../core/timing/deferred.ts";
 import {
   allocateReleasable,
   releaseBytes,
@@ -546,7 +545,7 @@ export class StreamSink implements BatchSink, ThrottledSink {
   drained(): Promise<void> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#isWritable) return Promise.resolve();
-    this.#pendingDrain ??= deferred<void>();
+    this.#pendingDrain ??= Promise.withResolvers<void>();
     return this.#pendingDrain.promise;
   }
 

@@ -29,7 +29,6 @@ import {
 } from "./framing.ts";
 import { formatTimeout } from "./request_head.ts";
 import { STATUS, StatusError } from "./status.ts";
-import { deferred } from "../../../core/timing/deferred.ts";
 import type { MessageSink } from "./types.ts";
 
 /**
@@ -418,7 +417,7 @@ class RequestSink implements MessageSink {
   #buffered: Uint8Array[] = [];
   #isEnded = false;
   #failure: StatusError | undefined;
-  readonly #opened = deferred<void>();
+  readonly #opened = Promise.withResolvers<void>();
 
   constructor(stream: ClientStream, wake: () => void) {
     this.#stream = stream;

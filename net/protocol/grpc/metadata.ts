@@ -3,7 +3,6 @@
  * Values are stored in wire format, so metadata that is never read is never
  * decoded.
  */
-import { fromBase64, toBase64 } from "../../../core/bytes/base64.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { HeaderField, HeaderList } from "../http2/mod.ts";
 
@@ -146,7 +145,7 @@ function checkName(name: string): void {
 
 function encodeValue(name: string, value: MetadataValue): string {
   if (typeof value !== "string") {
-    if (isBinary(name)) return toBase64(value).replace(/=+$/, "");
+    if (isBinary(name)) return value.toBase64({ omitPadding: true });
     throw new ProglogError(
       "invalid_argument",
       `Invalid value for metadata "${name}": bytes require a name that ends in -bin`,
@@ -168,7 +167,7 @@ function encodeValue(name: string, value: MetadataValue): string {
 /** Decodes a binary value from padded or unpadded base64. */
 function decodeBinary(name: string, value: string): Uint8Array {
   try {
-    return fromBase64(value.trim());
+    return Uint8Array.fromBase64(value.trim());
   } catch (cause) {
     throw new ProglogError(
       "invalid_argument",

@@ -3,7 +3,6 @@
  * trailers `grpc-status`, `grpc-message` and `grpc-status-details-bin`. Details
  * are treated as opaque bytes.
  */
-import { fromBase64, toBase64 } from "../../../core/bytes/base64.ts";
 import type { Outcome } from "../../../core/errors.ts";
 import type { HeaderField, HeaderList } from "../http2/mod.ts";
 import { Metadata } from "./metadata.ts";
@@ -113,7 +112,7 @@ export function encodeStatus(error: StatusError): HeaderField[] {
   }
   const { details: bytes } = error;
   if (bytes !== undefined && bytes.length <= DETAILS_BYTES_MAX) {
-    const details = toBase64(bytes).replace(/=+$/, "");
+    const details = bytes.toBase64({ omitPadding: true });
     fields.push(["grpc-status-details-bin", details]);
   }
   return fields;
@@ -158,7 +157,9 @@ function parseDetails(headers: HeaderList): Uint8Array | undefined {
     return undefined;
   }
   const unpadded = text.replace(/=+$/, "");
-  return unpadded.length % 4 === 1 ? undefined : fromBase64(unpadded);
+  return unpadded.length % 4 === 1
+    ? undefined
+    : Uint8Array.fromBase64(unpadded);
 }
 
 /**

@@ -77,7 +77,7 @@ export function createChallenge(
   return {
     first,
     nonce,
-    text: `r=${nonce},s=${toBase64(salt)},i=${iterations}`,
+    text: `r=${nonce},s=${salt.toBase64()},i=${iterations}`,
   };
 }
 
@@ -92,7 +92,7 @@ export function parseClientFinal(
   const { first } = challenge;
   // Kafka does not check the binding, so clients may omit their authorization ID.
   const headers = [first.gs2Header, `${first.gs2Header[0]},,`];
-  if (!headers.some((header) => toBase64(Buffer.from(header)) === binding)) {
+  if (!headers.some((header) => Buffer.from(header).toBase64() === binding)) {
     throw invalid("the channel binding does not match the first message");
   }
   // librdkafka before 2.6.1 repeats its own nonce.
@@ -107,7 +107,7 @@ export function parseClientFinal(
 
 /** Returns the server-final-message of a successful exchange. */
 export function formatServerFinal(signature: Uint8Array): string {
-  return `v=${toBase64(signature)}`;
+  return `v=${signature.toBase64()}`;
 }
 
 function decode(message: Uint8Array): string {
@@ -125,10 +125,6 @@ function unescapeName(name: string): string {
     throw invalid('a name contains an unescaped "="');
   }
   return name.replace(/=2C|=3D/g, (escape) => escape === "=2C" ? "," : "=");
-}
-
-function toBase64(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString("base64");
 }
 
 function invalid(reason: string): ProglogError {

@@ -6,7 +6,6 @@
  * 3. It scans the withheld records, and looks up the key among the readable ones.
  * 4. `AtomicWriter` queues the transaction only if the watch is still valid.
  */
-import { toBase64 } from "../../../core/bytes/base64.ts";
 import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -70,7 +69,7 @@ export function validateKeyConditions({ expectKeys }: TransactAppend): void {
     if (absent && partition !== undefined) {
       fail('cannot have both "absent" and "partition"');
     }
-    const encodedKey = toBase64(key);
+    const encodedKey = key.toBase64();
     if (keys.has(encodedKey)) fail("repeats an earlier key");
     keys.add(encodedKey);
   }
@@ -151,7 +150,7 @@ export class KeyConditions {
     conditions: readonly TransactKeyCondition[],
   ): Promise<KeyEvaluation> {
     const { logIds } = scope;
-    const keys = conditions.map(({ key }) => toBase64(key));
+    const keys = conditions.map(({ key }) => key.toBase64());
     const placements = new Map<string, number[]>();
     // Withheld records are searched first. In the other order, both searches would
     // miss the records of a transaction that commits in between.

@@ -2,7 +2,6 @@
  * Converts a transaction to the parts of an atomic write on the leader, with the checks
  * of the corresponding single requests. Every replica checks the conditions later.
  */
-import { toBase64 } from "../../../core/bytes/base64.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import type {
   AtomicAppend,
@@ -393,7 +392,7 @@ function collectKeys(
   for (const records of batches) {
     for (const cursor = new RecordCursor(records); cursor.next();) {
       if (cursor.isTombstone !== (kind === "tombstones")) continue;
-      keys.add(toBase64(records.subarray(cursor.keyStart, cursor.keyEnd)));
+      keys.add(records.subarray(cursor.keyStart, cursor.keyEnd).toBase64());
     }
   }
   return keys;

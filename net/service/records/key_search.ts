@@ -3,7 +3,6 @@
  * in any partition, and in several: producers choose partitions in different
  * ways, and their choice changes when the topic grows.
  */
-import { toBase64 } from "../../../core/bytes/base64.ts";
 import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
 import { getCopiedEnd } from "../../../core/cluster/logs/restore_origin.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
@@ -175,7 +174,7 @@ export async function findWithheldKeys(
     if (batch === undefined) break;
     const records = batchRecords(batch);
     for (const cursor = new RecordCursor(records); cursor.next();) {
-      const key = toBase64(records.subarray(cursor.keyStart, cursor.keyEnd));
+      const key = records.subarray(cursor.keyStart, cursor.keyEnd).toBase64();
       if (cursor.isTombstone && !includesTombstones) continue;
       if (keys.has(key)) found.add(key);
     }

@@ -4,7 +4,6 @@ import {
   partitionForKey,
 } from "../../../core/log/record/partitioner.ts";
 import { RecordCursor } from "../../../core/log/record/record_walk.ts";
-import { toBase64 } from "../../../core/bytes/base64.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 
 /** The parameters that determine the partition of each record. */
@@ -42,7 +41,7 @@ export function distribute(
     const { start, end, keyStart, keyEnd, hasKey } = cursor;
     const keylessRun = Math.floor(keylessBytes / KEYLESS_RUN_BYTES);
     const placement = rule.placements?.get(
-      toBase64(records.subarray(keyStart, keyEnd)),
+      records.subarray(keyStart, keyEnd).toBase64(),
     );
     const partition = rule.partition ?? placement?.[0] ??
       (hasKey

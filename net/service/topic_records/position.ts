@@ -8,7 +8,6 @@
  * ```
  * The cluster and the checksum have 4 bytes, and all other fields are varints.
  */
-import { fromBase64, toBase64 } from "../../../core/bytes/base64.ts";
 import { ByteReader, ByteWriter } from "../../../core/bytes/byte_codec.ts";
 import { crc32 } from "../../../core/bytes/crc32.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -92,13 +91,13 @@ export function encodePosition(position: TopicPosition): string {
     if (isBeforeClean) writer.varint(Math.max(0, cleanOffset - offset));
   }
   writer.u32(crc32(writer.finish()));
-  return toBase64(writer.finish());
+  return writer.finish().toBase64();
 }
 
 /** Returns the position of a token. Throws `invalid_argument`. */
 export function decodePosition(token: string): TopicPosition {
   try {
-    const bytes = fromBase64(token);
+    const bytes = Uint8Array.fromBase64(token);
     const reader = new ByteReader(bytes, "a position");
     const position = readPosition(reader);
     if (reader.u32() !== crc32(bytes.subarray(0, -CHECKSUM_BYTES))) {

@@ -3,7 +3,6 @@
  * partition that its hash selects: Kafka clients use different hash functions, a
  * producer may choose any partition, and growth moves no records.
  */
-import { toBase64 } from "../../../core/bytes/base64.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { RecordCursor } from "../../../core/log/record/record_walk.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
@@ -81,7 +80,7 @@ function selectTombstones(
       if (!cursor.isTombstone) continue;
       const key = records.subarray(cursor.keyStart, cursor.keyEnd);
       const encoded = records.subarray(cursor.start, cursor.end);
-      tombstones.set(toBase64(key), {
+      tombstones.set(key.toBase64(), {
         partition,
         key,
         encoded,

@@ -6,7 +6,6 @@
 import * as http from "node:http";
 import { NOT_SIGNED_REASON } from "../../../certs/chain_verifier.ts";
 import { decodeCertificates, formatBlock } from "../../../certs/pem.ts";
-import { toBase64 } from "../../../core/bytes/base64.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import {
   getErrorMessage,
@@ -147,7 +146,7 @@ export class HttpClient {
       errorCode: "invalid_argument",
     });
     const blocks = decodeCertificates(pem)
-      .map((der) => formatBlock("CERTIFICATE", toBase64(der)));
+      .map((der) => formatBlock("CERTIFICATE", der.toBase64()));
     if (blocks.length > 0) return blocks.join("");
     throw new ProglogError(
       "invalid_argument",

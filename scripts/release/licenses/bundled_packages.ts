@@ -42,9 +42,19 @@ export function renderNotices(
   return [
     "Third-party notices\n\nproglog contains the following npm packages.\n",
     formatNotices(packages),
-    ...hasRuntime ? [Deno.readTextFileSync(RUNTIME_NOTICES_URL)] : [],
+    ...hasRuntime ? [renderRuntimeNotices()] : [],
     "End of third-party notices\n",
   ].join("\n");
+}
+
+function renderRuntimeNotices(): string {
+  const notices = Deno.readTextFileSync(RUNTIME_NOTICES_URL);
+  return `The executable also contains Deno ${Deno.version.deno}.\n${notices}`;
+}
+
+/** Returns the first line of the notices that were collected for a version of Deno. */
+export function formatRuntimeTitle(version: string): string {
+  return `The following notices were collected for Deno ${version}.`;
 }
 
 /** Reads the licence of the package in a directory. Throws if it is missing. */

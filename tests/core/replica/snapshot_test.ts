@@ -4,7 +4,6 @@
  */
 import assert from "node:assert/strict";
 import { isCold } from "../../../core/cold_read.ts";
-import { deferred } from "../../../core/timing/deferred.ts";
 import { offset } from "../../../core/ids.ts";
 import { MemoryPageCache } from "../../support/memory_page_cache.ts";
 import { readValues, ReplicaWorld } from "./support/replica_world.ts";
@@ -67,7 +66,7 @@ Deno.test("a follower behind the start of the log receives a snapshot and then t
 });
 
 Deno.test("a follower installs a snapshot while a read of its old log is cold", async () => {
-  const device = deferred<void>();
+  const device = Promise.withResolvers<void>();
   let isStalled = false;
   const pageCache = new MemoryPageCache({
     pageBytes: 512,

@@ -1,7 +1,6 @@
 /** Tests requests whose reads are cold, and state changes during their waits. */
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { deferred } from "../../../core/timing/deferred.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { encodeLetter } from "../../../core/log/record/dead_letter.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
@@ -62,7 +61,7 @@ async function createFixture(disk) {
     intercept: (): Promise<void> | undefined => undefined,
     /** Makes all reads cold until the returned function is called. */
     stall() {
-      const device = deferred<void>();
+      const device = Promise.withResolvers<void>();
       f.intercept = () => device.promise;
       return () => {
         f.intercept = () => undefined;
@@ -99,17 +98,18 @@ async function createFixture(disk) {
       };
       const sink = { send, hasCapacity: () => true };
       const { fetchStream } = service.records;
-      await f.start(fetchStream, { ...FETCH, ...request }, {
-        sink,
-        ...overrides,
-      });
+      await f.start(
+        fetchStream,
+        { ...FETCH, ...request },
+        { sink, ...overrides },
+      );
       return offsets;
     },
     /** Opens a subscription, which stays open until `close` is called. */
     subscribe(overrides = {}) {
       const reader = { cursor: CURSOR.name, clientId: "reader", leaseMs: 0 };
       const open = { ...CURSOR, ...reader, ...overrides };
-      const closed = deferred<void>();
+      const closed = Promise.withResolvers<void>();
       async function* requests() {
         yield { open };
         await closed.promise;
@@ -352,11 +352,10 @@ testCold(
       queue: "q",
       offset: 0,
     });
-    assert.deepEqual([dead.state, dead.letter, dead.valueBytes], [
-      JobState.DEAD,
-      0,
-      500,
-    ]);
+    assert.deepEqual(
+      [dead.state, dead.letter, dead.valueBytes],
+      [JobState.DEAD, 0, 500],
+    );
   },
 );
 
@@ -475,7 +474,7 @@ testCold(
     const records = encodeRecords([{ value: new Uint8Array(200_000) }]);
     await f.time.settled(log.propose({ records, count: 1 }));
     await setAgeLimit(3_000);
-    const device = deferred<void>();
+    const device = Promise.withResolvers<void>();
     let isWaiting = false;
     disk.pageCache.options.waitForDevice = () => {
       isWaiting = true;
@@ -606,7 +605,7 @@ function readRequeuedJobs(log) {
  */
 async function startStalledRequeue(f) {
   await appendDeadLetters(f);
-  const device = deferred<void>();
+  const device = Promise.withResolvers<void>();
   let readCount = 0;
   f.intercept = () => ++readCount === 3 ? device.promise : undefined;
   const response = f.start(f.service.queues.requeueLetters, REQUEUE);
@@ -688,14 +687,18 @@ for (const { operation, isLetter, permission } of JOB_CHANGES) {
       // The caller did not create the queue.
       const { peer: root } = createTestCall();
       const peer = { ...root, subject: "operator", isForwarded: true };
-      const response = f.start(queues[operation], {
-        log: LOG,
-        queue: "q",
-        offsets: [0],
-        ids: [],
-        isLetter,
-        state: JobState.UNSPECIFIED,
-      }, { peer });
+      const response = f.start(
+        queues[operation],
+        {
+          log: LOG,
+          queue: "q",
+          offsets: [0],
+          ids: [],
+          isLetter,
+          state: JobState.UNSPECIFIED,
+        },
+        { peer },
+      );
       await f.time.run(100);
       f.policy.forbid(permission);
       resume();

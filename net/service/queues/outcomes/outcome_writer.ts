@@ -9,7 +9,6 @@ import {
   requiresJobHistory,
   withoutJobHistory,
 } from "../../../../core/cluster/queues/queue_commands.ts";
-import { deferred } from "../../../../core/timing/deferred.ts";
 import type { Clock } from "../../../../core/env.ts";
 import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
 import { COMMAND_BYTES_MAX } from "../../../../core/limits.ts";
@@ -197,7 +196,7 @@ function truncate(text: string, bytesMax: number): string {
 }
 
 function createHandledDeferred(): PromiseWithResolvers<void> {
-  const result = deferred<void>();
+  const result = Promise.withResolvers<void>();
   result.promise.catch(() => undefined);
   return result;
 }

@@ -1,6 +1,5 @@
 /** Serves workers that poll for jobs with unary requests, on the leader. */
 import { type Cold, isCold } from "../../../../core/cold_read.ts";
-import { deferred } from "../../../../core/timing/deferred.ts";
 import type { Call } from "../../types.ts";
 import { authorizeCursor } from "../../cursors/cursor_access.ts";
 import { openLog } from "../../cursors/open_cursor.ts";
@@ -81,7 +80,7 @@ class Poll implements WorkerLink {
   readonly kind = "poll";
   readonly lost: number[] = [];
   readonly readAdmission: Call["readAdmission"];
-  readonly #delivery = deferred<readonly AssignedJob[]>();
+  readonly #delivery = Promise.withResolvers<readonly AssignedJob[]>();
   readonly #checkAccess: () => void;
   readonly #onEnd: () => void;
 

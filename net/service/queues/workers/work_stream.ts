@@ -1,5 +1,4 @@
 /** Serves the stream on which one worker receives jobs and sends results. */
-import { deferred } from "../../../../core/timing/deferred.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { repeatOnLeader } from "../../leader_reads.ts";
 import type { Call, RequestStream, Sink } from "../../types.ts";
@@ -137,7 +136,7 @@ export class WorkerCall implements WorkerLink {
   readonly kind = "stream";
   readonly #options: WorkerCallOptions;
   readonly #worker: string;
-  readonly #ended = deferred<never>();
+  readonly #ended = Promise.withResolvers<never>();
   #capacity = 0;
   /** Whether the worker reads more slowly than jobs are sent. */
   #isThrottled = false;

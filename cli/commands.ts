@@ -4,7 +4,6 @@
  */
 import { assert } from "../core/assert.ts";
 import { type AnyCommand, Command, Option } from "./options/commander.ts";
-import { FORMER_COMMANDS, resolveAlias } from "./options/former_commands.ts";
 import { findHelpGroup } from "./options/help_format.ts";
 import {
   commandLineOnly,
@@ -24,7 +23,7 @@ interface Group {
 
 /**
  * The commands by path, in the order of the help. A loaded command may have more
- * subcommands than are listed here. An alias uses the entry of its successor.
+ * subcommands than are listed here.
  */
 const COMMANDS: Readonly<Record<string, Group | Loader>> = {
   "produce": async () =>
@@ -71,6 +70,8 @@ const COMMANDS: Readonly<Record<string, Group | Loader>> = {
       .revokeCertificateCommand(),
   "access": async () =>
     (await import("./commands/access/access.ts")).accessCommand(),
+  "tokens": async () =>
+    (await import("./commands/security/tokens.ts")).tokensCommand(),
   "config": async () =>
     (await import("./commands/agent/config.ts")).configCommand(),
   "config context": async () =>
@@ -164,35 +165,7 @@ const COMMANDS: Readonly<Record<string, Group | Loader>> = {
   "help": async () => (await import("./commands/help/help.ts")).helpCommand(),
   "completion": async () =>
     (await import("./commands/help/completion.ts")).completionCommand(),
-  // Former commands that have their own definition.
-  "health": async () =>
-    (await import("./commands/monitor/health.ts")).healthCommand(),
-  "logs": async () => (await import("./commands/logs/logs.ts")).logsCommand(),
-  "trim": async () => (await import("./commands/logs/trim.ts")).trimCommand(),
-  "cursors": async () =>
-    (await import("./commands/logs/cursors.ts")).cursorsCommand(),
-  "tokens": async () =>
-    (await import("./commands/security/tokens.ts")).tokensCommand(),
-  "storage": {
-    summary: "show and manage packs, the archive and erasure",
-    examples: ["proglog backup status"],
-    defaultCommand: "status",
-  },
-  "storage verify": async () =>
-    (await import("./commands/storage/verify.ts")).verifyCommand(),
-  "log": {
-    summary: "check, print, repair or upgrade the files of a stopped node",
-    examples: ["proglog repair verify ~/.local/state/proglog"],
-  },
 };
-
-const PATHS = [
-  ...new Set([
-    ...Object.keys(COMMANDS),
-    ...FORMER_COMMANDS.filter(({ kind }) => kind === "alias")
-      .map(({ path }) => path),
-  ]),
-];
 
 /** Reports whether `name` is a top-level command. */
 export function isCommandName(name: string | undefined): name is string {
@@ -213,9 +186,8 @@ export async function addCommands(
   const commands = await Promise.all(names.map((path) => load(path, args)));
   for (const command of commands) {
     command.helpGroup(findHelpGroup(command.name()));
-    nameSuccessor(command, command.name());
     acceptYes(command);
-    program.addCommand(command, { hidden: isFormer(command.name()) });
+    program.addCommand(command);
   }
 }
 
@@ -225,8 +197,8 @@ async function load(
   args: readonly string[] | undefined,
 ): Promise<AnyCommand> {
   const name = path.slice(path.lastIndexOf(" ") + 1);
-  const entry = COMMANDS[path] ?? COMMANDS[resolveAlias(path)];
-  assert(entry !== undefined, "an alias has a successor");
+  const entry = COMMANDS[path];
+  assert(entry !== undefined, "a listed command has an entry");
   const isGroup = typeof entry !== "function";
   const command = isGroup
     ? defineCommand(name, entry)
@@ -246,13 +218,7 @@ async function load(
     const child = needsAll || mayRun
       ? await load(childPath, needsAll ? undefined : args.slice(position + 1))
       : new Command(childName);
-    command.addCommand(child, {
-      isDefault: childName === defaultName,
-      hidden: isFormer(childPath) && !isFormer(path),
-    });
-  }
-  for (const child of command.commands) {
-    nameSuccessor(child, `${path} ${child.name()}`);
+    command.addCommand(child, { isDefault: childName === defaultName });
   }
   return command;
 }
@@ -276,22 +242,10 @@ function acceptYes(command: AnyCommand): void {
   command.commands.forEach(acceptYes);
 }
 
-/** Ends the help of a former command with the name of its successor. */
-function nameSuccessor(command: AnyCommand, path: string): void {
-  const former = FORMER_COMMANDS.find((other) => other.path === path);
-  if (former === undefined) return;
-  const text = `The manual uses \`proglog ${former.successor}\` instead.`;
-  command.addHelpText("after", text);
-}
-
 /** Returns the names of the registered commands directly below `path`. */
 function listSubcommands(path: string): string[] {
   const prefix = path === "" ? "" : `${path} `;
-  return PATHS.filter((other) => other.startsWith(prefix))
+  return Object.keys(COMMANDS).filter((other) => other.startsWith(prefix))
     .map((other) => other.slice(prefix.length))
     .filter((name) => !name.includes(" "));
-}
-
-function isFormer(path: string): boolean {
-  return FORMER_COMMANDS.some((former) => former.path === path);
 }

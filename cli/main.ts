@@ -32,7 +32,6 @@ import {
 import { applySettings } from "./options/settings.ts";
 import { SETTING_NAMES } from "./options/setting_names.ts";
 import { HELP_CONFIGURATION } from "./options/help_format.ts";
-import { resolveAlias } from "./options/former_commands.ts";
 import { TOPICS } from "./commands/help/topics.ts";
 import { CONSOLE_CHILD_ARGUMENT } from "./shared/console_child.ts";
 import { addOwnFlags } from "./shared/target_flags.ts";
@@ -59,7 +58,7 @@ import { resolveRelativeTimes } from "./shared/time_options.ts";
 /**
  * Commands that inspect other commands, and therefore need all of them loaded.
  */
-const INTROSPECTING_COMMANDS = ["completion", "config", "context"];
+const INTROSPECTING_COMMANDS = ["completion", "config"];
 /**
  * The name of the only client command that takes its addresses from --from and
  * --to, and so never defaults to the local agent.
@@ -158,7 +157,7 @@ async function runCommand(
     const input = new InputCheck(program, argv);
     parsedInput = input;
     program.hook("preAction", (_, command) => {
-      path = resolveAlias(commandPath(command));
+      path = commandPath(command);
       // A shell passes unfinished words to `completion`.
       if (path !== "completion") input.run(command, getAllVariables());
     });

@@ -20,7 +20,7 @@ const GROUPS: readonly (readonly [heading: string, names: string])[] = [
   ],
   [
     "Set up (start with `proglog dev`):",
-    "dev agent invite certs users access config",
+    "dev agent invite certs users access tokens config",
   ],
   ["Operate:", "status doctor cluster backup repair"],
 ];

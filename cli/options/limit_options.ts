@@ -23,9 +23,9 @@ export function limitOptions() {
     .addOption(
       listOption(
         "--limit <user:resource=n>",
-        "per-user limit on requests, bytes, produce-bytes or consume-bytes per second, or on connections, logs (partitions), cursors, queues, groups or producers, such as *:requests=1000 (every user) or alice:logs=500",
+        "per-user limit on requests, bytes, produce-bytes or consume-bytes per second, or on connections, logs (partitions), cursors, queues, groups or producers, such as *:requests=1000 (every user) or alice:logs=500; `proglog access quotas` sets them for the whole cluster",
         parseLimitRule,
-      ).hideHelp(),
+      ).helpGroup("Security:"),
     )
     .addOption(
       valueOption(

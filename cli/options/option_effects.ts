@@ -4,12 +4,11 @@
  * file, and can require another option.
  */
 import type { AnyCommand } from "./commander.ts";
-import { resolveAlias } from "./former_commands.ts";
 import { commandPath, findOption, isActiveOption } from "./options.ts";
 
 /** A rule that says when options have no effect. All names are without dashes. */
 export interface IneffectiveRule {
-  /** The taught path of the command. If undefined, the rule applies to every command. */
+  /** The path of the command. If undefined, the rule applies to every command. */
   readonly command?: string;
   readonly options: readonly string[];
   /** Whether `options` have no effect with one of `others`, or without all of them. */
@@ -189,7 +188,7 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
  * sources cause none, because all commands share them.
  */
 export function findIneffectiveOptions(command: AnyCommand): string[] {
-  const path = resolveAlias(commandPath(command));
+  const path = commandPath(command);
   const problems = INEFFECTIVE_RULES.flatMap((rule) => {
     if ((rule.command ?? path) !== path) return [];
     const present = rule.others.find((name) => isSet(command, name));

@@ -50,15 +50,10 @@ async function countPartitions(
     return (await topics.describe(name)).partitionCount;
   } catch (error) {
     const isUnknown = isProglogError(error, "not_found") ||
-      isProglogError(error, "permission_denied") || lacksTopics(error);
+      isProglogError(error, "permission_denied");
     if (isUnknown) return 0;
     throw error;
   }
-}
-
-/** Reports whether an error means that the nodes are too old to support topics. */
-export function lacksTopics(error: unknown): boolean {
-  return isProglogError(error) && error.details.kind === "older_agent";
 }
 
 /** Returns the partition of a log that the cluster has described. */

@@ -32,7 +32,6 @@ import {
 import { formatTable } from "../text/table.ts";
 import { askYesOrNo, type Prompter, TERMINAL_PROMPTER } from "./prompt.ts";
 import { formatFaultTolerance, formatRecordCount } from "../text/units.ts";
-import { isReplaced } from "../options/former_commands.ts";
 import {
   GROUP_CURSOR_PREFIX,
   parsePartition,
@@ -128,7 +127,7 @@ export async function runPlan<P extends Plan>(
   });
   printPlan(
     await withClient(options, (client) => change(client, execution)),
-    { ...options, usesStoredNames: isReplaced(command) },
+    options,
   );
 }
 
@@ -146,9 +145,7 @@ export async function confirmPlans(
     if (!plans.some(needsConfirmation)) return [];
     const change = plans.length > 1 ? "make these changes" : plans[0]!.change;
     return [
-      ...plans.flatMap((plan) =>
-        formatPlan(plan, { usesStoredNames: isReplaced(command) })
-      ),
+      ...plans.flatMap(formatPlan),
       `${change[0]?.toUpperCase()}${change.slice(1)}?`,
     ];
   }, prompter);
@@ -248,26 +245,20 @@ function isMove({ change }: Plan): boolean {
   return change.startsWith("move ");
 }
 
-/** The options for the text of a plan. */
-interface PlanStyle {
-  /** Whether it shows the stored names of cursors and logs, as a replaced command does. */
-  readonly usesStoredNames?: boolean;
-}
-
 /**
  * Prints a plan as text or JSON. Throws `invalid_argument` if the plan was
  * rejected, so that the command fails.
  */
 export function printPlan(
   plan: Plan,
-  { json, extraFields = {}, ...style }: PlanStyle & {
+  { json, extraFields = {} }: {
     readonly json: boolean;
     /** Additional fields for the JSON output. */
     readonly extraFields?: Readonly<Record<string, unknown>>;
   },
 ): void {
   if (json) printJson({ ...planToJson(plan), ...extraFields });
-  else for (const line of formatPlan(plan, style)) printEscaped(line);
+  else for (const line of formatPlan(plan)) printEscaped(line);
   throwIfRefused(plan);
 }
 
@@ -294,7 +285,7 @@ function planToJson(plan: Plan) {
 }
 
 /** Formats a plan as lines of text. */
-export function formatPlan(plan: Plan, style: PlanStyle = {}): string[] {
+export function formatPlan(plan: Plan): string[] {
   const { remarks, voters, records, bytes } = plan;
   return [
     formatHeadline(plan),
@@ -308,7 +299,7 @@ export function formatPlan(plan: Plan, style: PlanStyle = {}): string[] {
         formatSize(bytes)
       }`,
     ]),
-    ...formatCursorChanges(plan, style),
+    ...formatCursorChanges(plan),
   ];
 }
 
@@ -364,18 +355,22 @@ function describeHolder({ cursor, holder }: Plan["cursors"][number]): string {
 
 function formatCursorChanges(
   { change, cursors, cursorCount }: Plan,
-  { usesStoredNames }: PlanStyle,
 ): string[] {
   if (cursorCount === 0) return [];
   const isDeletion = /^delete (topic|log|partition) /.test(change);
-  const counts = ["FROM", "TO", "SKIPS", "REPEATS"];
-  const headings = usesStoredNames
-    ? ["CURSOR", "LOG", ...counts, "READER"]
-    : ["READER", "TOPIC", "PARTITION", ...counts, "HELD BY"];
+  const headings = [
+    "READER",
+    "TOPIC",
+    "PARTITION",
+    "FROM",
+    "TO",
+    "SKIPS",
+    "REPEATS",
+    "HELD BY",
+  ];
   // The name of the changed topic may look like that of a partition.
   const [, changedTopic] = /\btopic "?([^\s"]+)/.exec(change) ?? [];
   const toNames = ({ cursor, log }: Plan["cursors"][number]): string[] => {
-    if (usesStoredNames) return [cursor, log];
     const { topic, partition } = parsePartition(
       log,
       (it) => it === changedTopic,
@@ -388,11 +383,11 @@ function formatCursorChanges(
     String(change.toOffset),
     String(change.skipped),
     String(change.repeated),
-    usesStoredNames ? change.holder ?? "-" : describeHolder(change),
+    describeHolder(change),
   ]);
   const omittedCount = cursorCount - cursors.length;
   const omittedLines = omittedCount > 0
-    ? [`and ${omittedCount} more ${usesStoredNames ? "cursors" : "positions"}`]
+    ? [`and ${omittedCount} more positions`]
     : [];
   const jobCount = cursors.filter(({ holder }) => holder === QUEUE_HOLDER)
     .reduce((sum, { skipped }) => sum + skipped, 0);

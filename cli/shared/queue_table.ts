@@ -1,5 +1,4 @@
 /** Lists and formats work queues for the commands that show them. */
-import { isProglogError } from "../../core/errors.ts";
 import { formatDuration } from "../../core/text/units.ts";
 import type { ProglogClient, QueueInfo } from "../../net/client/mod.ts";
 import { toPlainJson } from "../terminal/output.ts";
@@ -10,23 +9,9 @@ import { formatBoundedAge } from "../../core/timing/age.ts";
 import { isOneOfSeveral } from "./partitions.ts";
 import { getPlace, type NamedQueue, nameQueues } from "./queue_names.ts";
 
-/**
- * Returns the queues of one log, or of all logs. Returns none if the agents are
- * too old to support queues.
- */
-export async function listQueues(
-  client: ProglogClient,
-  filter: { readonly log?: string } = {},
-): Promise<NamedQueue[]> {
-  try {
-    const queues = await Array.fromAsync(client.queues.list(filter));
-    return await nameQueues(client, queues);
-  } catch (error) {
-    const isOlderAgent = isProglogError(error) &&
-      error.details["kind"] === "older_agent";
-    if (isOlderAgent) return [];
-    throw error;
-  }
+/** Returns all queues. */
+export async function listQueues(client: ProglogClient): Promise<NamedQueue[]> {
+  return await nameQueues(client, await Array.fromAsync(client.queues.list()));
 }
 
 /** The headings of the columns that follow the name of a queue. */
@@ -48,7 +33,6 @@ const OPTIONAL_COLUMNS = [
   "RUNNING",
   "OLDEST JOB",
   "LIMITS",
-  "LOG",
 ];
 
 /**
@@ -60,30 +44,24 @@ export function formatQueueTable(
   width: number,
 ): string[] {
   const hasPartitions = queues.map(getPlace).some(isOneOfSeveral);
-  return formatQueues(queues, width, {
-    headings: hasPartitions ? ["QUEUE", "PARTITION"] : ["QUEUE"],
-    toCells: (info) => {
-      const { topic, partition } = getPlace(info);
-      const title = formatQueueTitle(topic, info.queue);
-      const restriction = getRestriction(info);
-      const name = restriction ? `${title}, ${restriction}` : title;
-      return hasPartitions ? [name, `${partition}`] : [name];
-    },
-  });
-}
-
-/** Formats queues like {@link formatQueueTable}, but with their stored names. */
-export function formatStoredQueueTable(
-  queues: readonly QueueInfo[],
-  width: number,
-): string[] {
-  return formatQueues(queues, width, {
-    headings: ["QUEUE", "LOG"],
-    toCells: (info) => {
-      const { queue, log } = info;
-      const restriction = getRestriction(info);
-      return [restriction ? `${queue} (${restriction})` : queue, log];
-    },
+  const headings = hasPartitions ? ["QUEUE", "PARTITION"] : ["QUEUE"];
+  const toNameCells = (info: NamedQueue): string[] => {
+    const { topic, partition } = getPlace(info);
+    const title = formatQueueTitle(topic, info.queue);
+    const restriction = getRestriction(info);
+    const name = restriction ? `${title}, ${restriction}` : title;
+    return hasPartitions ? [name, `${partition}`] : [name];
+  };
+  const sorted = sortByOldestJob(queues);
+  const rows = [
+    [...headings, ...STATE_HEADINGS],
+    ...sorted.map((info) => [...toNameCells(info), ...toStateCells(info)]),
+  ];
+  const hasLimits = queues.some((info) => formatLimits(info) !== "-");
+  return formatTable(hasLimits ? rows : rows.map((row) => row.slice(0, -1)), {
+    rightAligned: [0, 1, 2, 3, 4, 5].map((n) => headings.length + n),
+    width,
+    optional: OPTIONAL_COLUMNS,
   });
 }
 
@@ -93,30 +71,6 @@ export function sortByOldestJob<T extends QueueInfo>(
 ): T[] {
   const getAgeMs = ({ oldest }: QueueInfo): number => oldest?.ageMs ?? -1;
   return queues.toSorted((a, b) => getAgeMs(b) - getAgeMs(a));
-}
-
-/** The columns of a table that name a queue. */
-interface NameColumns {
-  readonly headings: readonly string[];
-  toCells(info: NamedQueue): string[];
-}
-
-function formatQueues(
-  queues: readonly NamedQueue[],
-  width: number,
-  { headings, toCells }: NameColumns,
-): string[] {
-  const sorted = sortByOldestJob(queues);
-  const rows = [
-    [...headings, ...STATE_HEADINGS],
-    ...sorted.map((info) => [...toCells(info), ...toStateCells(info)]),
-  ];
-  const hasLimits = queues.some((info) => formatLimits(info) !== "-");
-  return formatTable(hasLimits ? rows : rows.map((row) => row.slice(0, -1)), {
-    rightAligned: [0, 1, 2, 3, 4, 5].map((n) => headings.length + n),
-    width,
-    optional: OPTIONAL_COLUMNS,
-  });
 }
 
 /** Returns the reason why a queue holds back its jobs, if it does. */

@@ -56,9 +56,9 @@ export function cutoffOption<Flags extends string, T>(
   description: string,
   parse: (text: string, nowMs: number) => Parsed<T>,
 ) {
-  return Object.assign(timeOption(flags, description, parse), {
-    isCutoff: true,
-  });
+  const option = timeOption(flags, description, parse);
+  Object.assign(option, { isCutoff: true });
+  return option;
 }
 
 /** Makes the relative times of a command count from the time of the cluster. */

@@ -22,8 +22,6 @@ const MISSING_ACL_HINT =
   "With your own CA, run `proglog certs init` with an empty CONFIG_DIR, and copy its model.conf and policy.csv. All nodes also need the same gossip.key";
 const RESEND_HINT =
   "Before resending, check with `proglog consume --topic TOPIC --offset -10` whether the records were appended. With job IDs or an idempotency key, just repeat the command. `proglog doctor` names what blocks a topic";
-const TRIM_RANGE_HINT =
-  "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog topics describe`";
 /** The command that drops the JSON records without a key. */
 const KEY_FILTER = "jq -c 'select(.key or .key_base64)'";
 const KEYLESS_COPY_HINT =
@@ -39,7 +37,7 @@ const CHANGED_JOBS_HINT =
 /**
  * Returns the hint for an error: an imperative sentence without a final period.
  * It is empty if there is nothing to add to the error's message. `commandName` is
- * the taught path of the failed command, such as "topics list".
+ * the path of the failed command, such as "topics list".
  */
 export function findHint(error: ProglogError, commandName = ""): string {
   const isOutcomeUnknown = error.outcome === "unknown" ||
@@ -413,8 +411,8 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
     "Check who holds it with `proglog groups` or `proglog queues jobs`",
   "cluster transactions not_found":
     "List the open transactions with `proglog cluster transactions`",
-  "topics trim offset_out_of_range": TRIM_RANGE_HINT,
-  "trim offset_out_of_range": TRIM_RANGE_HINT,
+  "topics trim offset_out_of_range":
+    "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog topics describe`",
 };
 
 /** The fallback hint for each error code. */

@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { generateCallsPage } from "./calls_page.ts";
 import { generateClientPage } from "./client_page.ts";
 import { generateCommandsPage } from "./commands_page.ts";
-import { generateFormerCommandsPage } from "./former_commands_page.ts";
 import { generateKafkaPage } from "./kafka_page.ts";
 import { generateLimitsPage } from "./limits_page.ts";
 import { generateMetricsPage, scrapeNewAgent } from "./metrics_page.ts";
@@ -20,7 +19,6 @@ const PAGES: Readonly<Record<string, () => string | Promise<string>>> = {
   "calls.md": generateCallsPage,
   "client.md": generateClientPage,
   "commands.md": generateCommandsPage,
-  "former_commands.md": generateFormerCommandsPage,
   "kafka.md": generateKafkaPage,
   "limits.md": generateLimitsPage,
   "metrics.md": async () => generateMetricsPage(await scrapeNewAgent()),

@@ -1,11 +1,9 @@
-/** Tests the command tree: what it shows, what it hides, and what it loads. */
+/** Tests the command tree: what it shows and what it loads. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
-import { completionScript } from "../../cli/commands/help/completion.ts";
 import { buildProgram } from "../../cli/main.ts";
-import { FORMER_COMMANDS } from "../../cli/options/former_commands.ts";
 import {
   commandPath,
   findOption,
@@ -18,7 +16,6 @@ import { proglog } from "./support/proglog.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 const PROGRAM = await buildProgram();
-const ALIASES = FORMER_COMMANDS.filter(({ kind }) => kind === "alias");
 
 /** Returns the commands that the leading words select, from the top level down. */
 function findCommands(words: string[], parent = PROGRAM): Command[] {
@@ -26,17 +23,13 @@ function findCommands(words: string[], parent = PROGRAM): Command[] {
   return child ? [child, ...findCommands(words.slice(1), child)] : [];
 }
 
-function isVisible(command: Command): boolean {
-  return visibleCommands(command.parent!).includes(command);
-}
-
-Deno.test("the main help lists 22 commands, help and completion on one screen", async () => {
+Deno.test("the main help lists 23 commands, help and completion on one screen", async () => {
   const { out } = await proglog(["--help"]);
   const names = [...out.matchAll(/^ {2}([a-z-]+) /gm)].map(([, name]) => name);
   assert.equal(
     names.join(" "),
     "produce consume get transact copy work queues topics groups console " +
-      "dev agent invite certs users access config " +
+      "dev agent invite certs users access tokens config " +
       "status doctor cluster backup repair help completion",
   );
   assert.ok(out.split("\n").length <= 40, out);
@@ -50,108 +43,14 @@ Deno.test("agent --help starts with a dozen options, and groups the others", asy
   assert.match(out, /^Kafka:\n {2}--advertise-kafka-addr/m);
 });
 
-Deno.test("a former command has help that names its successor, but is not listed, completed or suggested", async () => {
-  const script = completionScript(PROGRAM, "bash");
-  for (const { path, successor } of FORMER_COMMANDS) {
-    const words = path.split(" ");
-    const commands = findCommands(words);
-    assert.equal(commands.length, words.length, path);
-    assert.ok(!commands.every(isVisible), path);
-    assert.ok(!script.includes(`"${path}")`), path);
-    for (const args of [["help", ...words], [...words, "--help"]]) {
-      const { code, out, err } = await proglog(args);
-      assert.deepEqual([code, err], [0, ""], path);
-      assert.ok(out.startsWith(`Usage: proglog ${path} `), out);
-      assert.ok(out.includes(`uses \`proglog ${successor}\``), out);
-    }
-    if (!commands.slice(0, -1).every(isVisible)) continue;
-    const { err } = await proglog(`${path}x`.split(" "));
-    assert.doesNotMatch(err, new RegExp(`Did you mean.* ${words.at(-1)}\\b`));
-  }
-});
-
-Deno.test("a successor has every option of its alias, with the same default", () => {
-  const compare = (alias: Command, successor: Command) => {
-    for (const option of alias.options) {
-      const other = findOption(successor, option.name());
-      assert.deepEqual(
-        [other?.flags, other?.defaultValue],
-        [option.flags, option.defaultValue],
-      );
-    }
-    for (const child of alias.commands) {
-      compare(child, findCommands([child.name()], successor)[0]);
-    }
-  };
-  for (const { path, successor } of ALIASES) {
-    compare(
-      findCommands(path.split(" ")).at(-1)!,
-      findCommands(successor.split(" ")).at(-1)!,
+Deno.test("the help lists every command", () => {
+  const findHidden = (command: Command): string[] =>
+    command.commands.flatMap((child) =>
+      visibleCommands(command).includes(child)
+        ? findHidden(child)
+        : commandPath(child)
     );
-  }
-});
-
-/** The arguments with which each alias runs, and its exit code. $D is a directory. */
-const RUNS: Record<string, [args: string, code: number]> = {
-  "health": ["--json", 0],
-  "explain": ["--since 1h --json", 0],
-  "top": ["--interval 10ms", 0],
-  "usage": ["--json", 0],
-  "servers": ["--json", 0],
-  "members": ["--json", 0],
-  "transfer-leader": ["--to absent", 1],
-  "drain": ["--addr 127.0.0.1:1 --timeout 100ms", 1],
-  "remove": ["absent --dry-run", 1],
-  "leave": ["--dry-run", 1],
-  "gossip": ["keys list", 1],
-  "feature-level": ["--json", 0],
-  "log-level": ["--json", 0],
-  "transactions": ["--json", 0],
-  "bench": ["stream --records 1 --json", 0],
-  "restore": ["$D/absent.backup", 1],
-  "storage status": ["--json", 0],
-  "storage enable": ["--archive file://$D --dry-run", 0],
-  "storage set": ["--erase-within 6h --dry-run", 0],
-  "storage pack": ["--json", 0],
-  "storage verify": ["--deep", 1],
-  "storage fork": ["--json", 1],
-  "storage claim": ["--yes", 1],
-  "storage accept-loss": ["--dry-run", 0],
-  "storage reset-backup": ["--yes", 1],
-  "recover": ["$D/absent", 1],
-  "force-election": ["--dry-run", 1],
-  "dismiss-loss": ["--dry-run", 0],
-  "log verify": ["$D/absent", 1],
-  "log repair": ["$D/absent", 1],
-  "log dump": ["$D/absent", 1],
-  "log discarded": ["$D/absent", 1],
-  "log upgrade": ["$D/absent", 1],
-  "context": ["--json", 0],
-  "certs register": ["absent", 1],
-  "certs revoke": ["absent --yes", 1],
-};
-
-Deno.test("an alias and its successor have the same output and exit code", async () => {
-  await using cluster = await TestCluster.start();
-  const codes: Record<string, number> = {};
-  for (const { path, successor } of ALIASES) {
-    const args = RUNS[path][0].replace("$D", cluster.directory);
-    const run = async (command: string) => {
-      const { code, out, err } = await cluster.run(
-        `${command} ${args}`.split(" "),
-      );
-      // Times, rates and sizes change between two runs.
-      const text = `${out}\n${err}`.replace(/[\d.]+ ?([KMG]i?B|m?s|B)?/g, "N");
-      return { code, text: text.replace(/ +/g, " ") };
-    };
-    // The first run may change the cluster, as `storage pack` does.
-    await run(path);
-    const former = await run(path);
-    assert.deepEqual(await run(successor), former, path);
-    codes[path] = former.code;
-  }
-  const expected = Object.entries(RUNS).map(([path, [, code]]) => [path, code]);
-  assert.deepEqual(codes, Object.fromEntries(expected));
+  assert.deepEqual(findHidden(PROGRAM), []);
 });
 
 Deno.test("SETTING_NAMES lists the configurable options of all commands", () => {
@@ -168,7 +67,7 @@ Deno.test("buildProgram() loads only the subcommand that the arguments select", 
   assert.deepEqual(await listLoaded("cluster top --json"), ["top"]);
   assert.deepEqual(await listLoaded("backup monday.backup"), ["take"]);
   assert.deepEqual(await listLoaded("backup status"), ["status"]);
-  assert.deepEqual(await listLoaded("storage pack"), ["pack"]);
+  assert.deepEqual(await listLoaded("cluster pack"), ["pack"]);
   assert.deepEqual(await listLoaded("doctor --json"), []);
 });
 
@@ -221,20 +120,6 @@ Deno.test("doctor history uses the flags before and after its name", async () =>
   assert.match(err, /Did you mean `proglog doctor history`/);
 });
 
-/** The hidden commands that a file may name, because no taught command does their job. */
-const EXCEPTIONS: Record<string, RegExp> = {
-  // A hidden command's own examples.
-  "cli/commands/security/certs.ts": /^certs (issue|bundle)/,
-  "cli/commands/security/tokens.ts": /^tokens/,
-  "cli/commands/logs/logs.ts": /^logs/,
-  "cli/commands/logs/cursors.ts": /^cursors/,
-  "cli/commands/logs/trim.ts": /^trim/,
-  // A ledger is not a topic, so only the form for logs can name it.
-  "net/service/logs/transaction_remarks.ts": /^trim --log/,
-  // An invitation needs encrypted gossip.
-  "cli/commands/invite/survey.ts": /^certs bundle/,
-};
-
 /** The sentences that start with the name of the product. */
 const PROSE = /^(invitation|is)\b/;
 
@@ -246,7 +131,7 @@ function findQuotedCommands(text: string): string[] {
   ].map(([, line]) => line.trim());
 }
 
-Deno.test("every command that the source quotes is visible, and has the quoted options", () => {
+Deno.test("every command that the source quotes exists, and has the quoted options", () => {
   const files = ["cli", "core", "net", "certs"].flatMap((folder) =>
     readdirSync(join(ROOT, folder), { recursive: true })
       .map((name) => `${folder}/${name}`)
@@ -256,13 +141,11 @@ Deno.test("every command that the source quotes is visible, and has the quoted o
       .map((line) => ({ file, line }))
   );
   assert.ok(quotes.length > 500, `${quotes.length} commands`);
-  const wrong = quotes.filter(({ file, line }) => {
-    if (EXCEPTIONS[file]?.test(line)) return false;
+  const wrong = quotes.filter(({ line }) => {
     const words = line.split(" ");
     const commands = findCommands(words);
     const last = commands.at(-1);
     if (last === undefined) return !PROSE.test(line);
-    if (!commands.every(isVisible)) return true;
     if (last.name() === "show") return false;
     // A group passes the options to its default subcommand.
     const options = [last, ...last.commands].flatMap(({ options }) => options);

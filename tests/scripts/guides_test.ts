@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { FORMER_COMMANDS } from "../../cli/options/former_commands.ts";
 import { RELEASES } from "../../scripts/check/released.ts";
 import { listGuides } from "../../scripts/gen/docs_site.ts";
 import { buildProgram } from "../../cli/main.ts";
@@ -65,35 +64,8 @@ function findInGuides(pattern: RegExp): string[] {
   );
 }
 
-const FORMER_PATHS = FORMER_COMMANDS.map(({ path }) => path);
-/**
- * Matches a hidden command or option. Without "proglog", a command is recognized only
- * with a further word, because a single one can be a subcommand or a field.
- */
-const HIDDEN_SPELLING = new RegExp(
-  [
-    `\\bproglog (?:${FORMER_PATHS.join("|")})(?![\\w-])`,
-    `\`(?:${FORMER_PATHS.join("|")}) [\\w-]+[^\`]*\``,
-    `\`(?:${FORMER_PATHS.filter((path) => path.includes(" ")).join("|")})\``,
-    "--log(?![\\w-])",
-  ].join("|"),
-  "g",
-);
-
-Deno.test("HIDDEN_SPELLING matches hidden spellings, but not taught ones", () => {
-  const text =
-    "$ proglog health, `logs set`, `storage pack`, consume --log a, " +
-    "proglog cluster top, `top`, `certs init`, --log-level";
-  assert.deepEqual(text.match(HIDDEN_SPELLING), [
-    "proglog health",
-    "`logs set`",
-    "`storage pack`",
-    "--log",
-  ]);
-});
-
-Deno.test("the guides use no hidden spelling of a command or option", () => {
-  assert.deepEqual(findInGuides(HIDDEN_SPELLING), []);
+Deno.test("the guides do not use the hidden option --log", () => {
+  assert.deepEqual(findInGuides(/--log(?![\w-])/g), []);
 });
 
 Deno.test("the guides mention feature levels and releases only under Upgrades", () => {
@@ -148,9 +120,9 @@ type Command = Awaited<ReturnType<typeof buildProgram>>;
 const STORAGE_COMMANDS = ["log", "verify", "dump", "upgrade", "discarded"]
   .map((name) => `repair ${name}`);
 
-/** Yields the path and the complete help of each taught command below `command`. */
+/** Yields the path and the complete help of each command below `command`. */
 function* listHelp(command: Command, path = ""): Generator<[string, string]> {
-  if (FORMER_PATHS.includes(path) || STORAGE_COMMANDS.includes(path)) return;
+  if (STORAGE_COMMANDS.includes(path)) return;
   let text = "";
   command.configureOutput({ writeOut: (part) => text += part }).outputHelp();
   yield [path, text];
@@ -159,7 +131,7 @@ function* listHelp(command: Command, path = ""): Generator<[string, string]> {
   }
 }
 
-Deno.test("the help of the taught commands uses no retired form", async () => {
+Deno.test("the help of the commands uses no retired form", async () => {
   const pages = [
     ...listHelp(await buildProgram()),
     ...Array.from(TOPICS, ([name, { summary, text }]) => [

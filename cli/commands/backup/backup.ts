@@ -16,7 +16,7 @@ import {
   inspectBackup,
 } from "./read_backup.ts";
 import { type BackupDisk, checkBackupPrefix } from "./backup_file.ts";
-import { addVerifyOptions, verifyArchive } from "../storage/verify.ts";
+import { verifyArchive } from "../storage/verify.ts";
 import { Throttle } from "./throttle.ts";
 import {
   type BackupOptions,
@@ -296,7 +296,7 @@ function* formatSummary(path: string, summary: BackupSummary) {
 
 /** Creates the `proglog backup verify` command. */
 export function verifyCommand(): AnyCommand {
-  const command = addVerifyOptions(defineCommand("verify", {
+  const command = addClientOptions(defineCommand("verify", {
     summary:
       "check a backup file and list its contents, or check the archive; exit code 1 if it is damaged",
     examples: [
@@ -306,6 +306,10 @@ export function verifyCommand(): AnyCommand {
   })).argument(
     "[file]",
     "a file written by `proglog backup`; - is standard input (default: the cluster's archive)",
+  ).option(
+    "--deep",
+    "also read every object of the archive and check its checksums",
+    false,
   );
   // Checking a file needs no cluster, and must not depend on its settings.
   limitActiveOptions(

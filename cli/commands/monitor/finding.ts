@@ -4,7 +4,7 @@
 export interface Finding {
   /**
    * "down" if writes fail, or "care" for a warning: writes succeed, but an
-   * operator should act. Both values are part of the released JSON output.
+   * operator should act. Both values are part of the JSON output.
    */
   readonly severity: "down" | "care";
   /** The name of the affected node; empty for the cluster as a whole. */

@@ -5,7 +5,6 @@
  * container health checks.
  */
 import {
-  type AnyCommand,
   type Command,
   type CommandWith,
   type OptionsOf,
@@ -37,7 +36,6 @@ import {
   addClientOptions,
   type ClientCommand,
   type ClientOptions,
-  defineCommand,
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
@@ -76,7 +74,7 @@ const IGNORED_BY_WAIT: readonly (keyof Finding)[] = [
 interface Health {
   /**
    * The overall result. "care" means that the cluster works but needs
-   * attention; the values are part of the released JSON output.
+   * attention; the values are part of the JSON output.
    */
   readonly status: "healthy" | "care" | "down";
   /** A one-line description of the quorum and the leader. */
@@ -91,16 +89,6 @@ interface Health {
    * responded.
    */
   readonly snapshot: ClusterSnapshot | undefined;
-}
-
-/** Creates the former `health` command, which is `status --check`. */
-export function healthCommand(): AnyCommand {
-  const command = defineCommand("health", {
-    summary:
-      "check the health of the cluster: exit code 0 if healthy, 1 if down, 3 if something needs attention",
-    examples: ["proglog status --check --wait --timeout 60s"],
-  });
-  return addCheckOptions(command).action((_, cmd) => runCheck(cmd));
 }
 
 /** Adds the connection options and the options of the check. */

@@ -26,7 +26,6 @@ import {
   formatFeatureLevel,
 } from "../../shared/feature_level_text.ts";
 import { describeListeners } from "../../shared/kafka_notices.ts";
-import type { LogRow } from "../logs/logs.ts";
 import {
   type ClusterSnapshot,
   countToleratedFailures,
@@ -89,7 +88,6 @@ import {
   getLeaderSkewMs,
 } from "../../shared/wrong_clocks.ts";
 import { describeLeaderClock } from "../../shared/cluster_time.ts";
-import { lacksTopics } from "../../shared/partitions.ts";
 import { boundQueueAge } from "../../shared/skewed_ages.ts";
 
 /** Creates the `proglog status` command. */
@@ -186,8 +184,7 @@ async function renderStatus(
   const queues = value?.queues.map((it) => boundQueueAge(it, skewMs)) ?? [];
   const logs = topicLogs?.slice(0, ROWS_MAX + 1) ?? listReportedLogs(snapshot);
   findings.push(...(await judgeQueues(queues, snapshot, options)).stuck);
-  // The logs in a node's status stand for the whole store, so they are not topics.
-  const topics = value && (value.topics ?? logs.map(toTopicRow));
+  const topics = value?.topics;
   const notice = await findPermissionNotice(snapshot, options);
   const view = { snapshot, logs, topics, topicLogs, queues, findings, notice };
   if (!json) return formatOverview(view, rows);
@@ -205,36 +202,21 @@ async function fetchLogs(client: ProglogClient): Promise<LogInfo[]> {
   return rows;
 }
 
-/** Returns up to `ROWS_MAX + 1` topics in name order, unless the leader has no topics. */
-async function fetchTopics(
-  client: ProglogClient,
-): Promise<TopicRow[] | undefined> {
+/** Returns up to `ROWS_MAX + 1` topics in name order. */
+async function fetchTopics(client: ProglogClient): Promise<TopicRow[]> {
   const rows: TopicRow[] = [];
-  try {
-    for await (const topic of client.topics.list()) {
-      // The overview omits the column of hidden bytes.
-      if (rows.push({ ...topic, hiddenBytes: 0 }) > ROWS_MAX) break;
-    }
-  } catch (error) {
-    if (lacksTopics(error)) return undefined;
-    throw error;
+  for await (const topic of client.topics.list()) {
+    // The overview omits the column of hidden bytes.
+    if (rows.push({ ...topic, hiddenBytes: 0 }) > ROWS_MAX) break;
   }
   return rows;
 }
 
-/** Returns the row of the topic that consists of one log. */
-function toTopicRow(log: LogRow): TopicRow {
-  return {
-    name: log.name,
-    partitionCount: 1,
-    configs: {},
-    recordCount: log.nextOffset - log.lowestOffset,
-    mayHaveGaps: log.compact !== undefined,
-    sizeBytes: log.sizeBytes,
-    hiddenBytes: 0,
-    appendedMs: log.appendedMs,
-  };
-}
+/** The fields of a log in the JSON output. */
+type LogRow = Pick<
+  LogInfo,
+  "name" | "lowestOffset" | "nextOffset" | "sizeBytes" | "appendedMs"
+>;
 
 /** Returns the logs that a node reports in its status, which needs no leader. */
 function listReportedLogs(snapshot: ClusterSnapshot): LogRow[] {
@@ -427,11 +409,10 @@ export function formatVerdict(
   const advice = "run `proglog doctor`";
   if (findings.some(({ severity }) => severity === "down")) {
     // Nodes that this client cannot reach may have elected a leader.
-    const problem = leader === undefined && nodes.some(({ status }) =>
-        status === undefined
-      )
-      ? "no leader is reachable"
-      : "the cluster accepts no writes";
+    const problem =
+      leader === undefined && nodes.some(({ status }) => status === undefined)
+        ? "no leader is reachable"
+        : "the cluster accepts no writes";
     return { text: `down: ${problem}; ${advice}`, color: "red" };
   }
   const failure = describeFailingWrites(snapshot);

@@ -50,15 +50,16 @@ export function certsCommand(): AnyCommand {
   })
     .addCommand(initCommand())
     .addCommand(showCommand())
-    .addCommand(issueCommand(), { hidden: true })
+    .addCommand(issueCommand())
     .addCommand(renewCommand())
-    .addCommand(bundleCommand(), { hidden: true })
+    .addCommand(bundleCommand())
     .addCommand(rotateCommand());
 }
 
 function bundleCommand(): AnyCommand {
   return defineCommand("bundle", {
-    summary: "create the certificates and keys for an additional machine",
+    summary:
+      "create the certificates and keys for an additional machine; `proglog invite node` also includes its settings",
     examples: [
       "proglog certs bundle log4 --host log4.example.net --host 10.0.0.14",
     ],
@@ -140,9 +141,11 @@ function showCommand(): AnyCommand {
         printJson(
           toPlainJson({ directory: resolveConfigDirectory(), certificates }),
         );
-      } else {for (const certificate of certificates) {
+      } else {
+        for (const certificate of certificates) {
           printLine(formatCertificate(certificate));
-        }}
+        }
+      }
       for (const certificate of certificates) warnIfExpiring(certificate);
       failIfExpired(certificates);
     });
@@ -150,7 +153,7 @@ function showCommand(): AnyCommand {
 
 function issueCommand(): AnyCommand {
   return defineCommand("issue", {
-    summary: "create a client certificate; NAME is its subject",
+    summary: "create a client certificate; NAME is its user in policy.csv",
     examples: [
       "proglog certs issue alice",
       "proglog certs issue ci --validity-days 30",

@@ -22,7 +22,7 @@ import { parseDurationMs } from "../../text/units.ts";
 export function tokensCommand(): AnyCommand {
   return defineCommand("tokens", {
     summary:
-      "edit a tokens file offline; `proglog users token` manages tokens for the whole cluster",
+      "edit the file of --tokens-file offline; `proglog users token` manages tokens for the whole cluster",
     examples: [
       "proglog tokens issue alice --expires 30d",
       "proglog tokens list",
@@ -39,7 +39,7 @@ function issueCommand(): AnyCommand {
     summary: "create a token and print it once",
     examples: ["proglog tokens issue alice --expires 30d"],
   }))
-    .argument("<subject>", "the subject in policy.csv")
+    .argument("<user>", "the user in policy.csv")
     .addOption(
       valueOption(
         "--expires <duration>",
@@ -78,7 +78,7 @@ function revokeCommand(): AnyCommand {
   }))
     .argument(
       "<name>",
-      "a subject, or a prefix of a token's hash",
+      "a user, or a prefix of a token's hash",
     )
     .action((name: string, { file }, command) => {
       const revoked = revokeTokens(file, name);

@@ -5,13 +5,7 @@ import type {
   ArchiveReport,
   ProglogClient,
 } from "../../../net/client/mod.ts";
-import type { AnyCommand, Command } from "../../options/commander.ts";
-import {
-  addClientOptions,
-  type ClientOptions,
-  defineCommand,
-  readClientOptions,
-} from "../../options/options.ts";
+import type { ClientOptions } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   type LogDescriber,
@@ -32,27 +26,6 @@ import {
 
 const LOSS_HINT =
   "  `proglog repair accept-loss --dry-run` lists those that no intact block and no node has";
-
-/** Creates the former `storage verify` command, which takes no file. */
-export function verifyCommand(): AnyCommand {
-  const command = defineCommand("verify", {
-    summary:
-      "check that the archive has every object that it needs; exit code 1 if not",
-    examples: ["proglog backup verify", "proglog backup verify --deep"],
-  });
-  return addVerifyOptions(command)
-    .action((_, cmd) => verifyArchive(readClientOptions(cmd), cmd.opts()));
-}
-
-/** Adds the connection options and --deep. */
-export function addVerifyOptions(command: Command) {
-  return addClientOptions(command)
-    .option(
-      "--deep",
-      "also read every object of the archive and check its checksums",
-      false,
-    );
-}
 
 /** Verifies the archive and prints the report. Exits with 1 if it has a problem. */
 export async function verifyArchive(

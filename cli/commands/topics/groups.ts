@@ -41,11 +41,8 @@ import {
 } from "../../shared/plan.ts";
 import { printEscaped, printJson } from "../../terminal/output.ts";
 import { parseDurationMs, parseKeyValue, parseText } from "../../text/units.ts";
-import { changeCursor, deleteCursor, moveCursor } from "../logs/cursors.ts";
-import {
-  readResetPosition,
-  resetPositionOptions,
-} from "../logs/reset_options.ts";
+import { changeCursor, deleteCursor, moveCursor } from "./cursor_changes.ts";
+import { readResetPosition, resetPositionOptions } from "./reset_options.ts";
 import {
   formatDeletion,
   formatGroupDetails,

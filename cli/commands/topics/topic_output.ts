@@ -14,7 +14,7 @@ import type {
 import { formatLastRecord } from "../../shared/last_record.ts";
 import { describeOrigin, isOriginLabel } from "../../shared/restored_topics.ts";
 import { formatTable } from "../../text/table.ts";
-import { isCompactionLabel } from "../logs/compaction_options.ts";
+import { isCompactionLabel } from "./compaction_options.ts";
 import { formatConfigValue, isCompacted } from "./topic_settings.ts";
 
 /** The current time, and the number of terminal columns that a table may use. */

@@ -8,16 +8,20 @@ import { validateLabels } from "../../../core/cluster/logs/setting_rules.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
+import type { LogChanges } from "../../../net/client/mod.ts";
 import { addOptions, type OptionsOf } from "../../options/commander.ts";
 import { logRetentionOptions } from "../../options/limit_options.ts";
-import { commandLineOnly, repeatableOption } from "../../options/options.ts";
+import {
+  commandLineOnly,
+  listOption,
+  repeatableOption,
+} from "../../options/options.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { parseKeyValue } from "../../text/units.ts";
 import {
   compactionOptions,
   toCompactionChanges,
-} from "../logs/compaction_options.ts";
-import { labelOption } from "../logs/logs.ts";
+} from "./compaction_options.ts";
 
 const POLICY = LOG_SETTINGS.compactionMode.kafkaKey;
 
@@ -36,7 +40,24 @@ export function topicSettingOptions() {
         parseKeyValue,
       ),
     ),
-  ).addOption(commandLineOnly(labelOption()));
+  ).addOption(commandLineOnly(listOption(
+    "--label <key=value>",
+    "set a label; an empty value removes it",
+    parseKeyValue,
+  )));
+}
+
+/** Returns the settings of one log that the options change. */
+export function toLogChanges(
+  values: OptionsOf<typeof topicSettingOptions>,
+): LogChanges {
+  const { retentionBytes, retentionAge: retentionMs, label } = values;
+  return {
+    ...(retentionBytes !== undefined && { retentionBytes }),
+    ...(retentionMs !== undefined && { retentionMs }),
+    ...toCompactionChanges(values),
+    labels: Object.fromEntries(label ?? []),
+  };
 }
 
 /** Returns the labels of --label, if any, and prints their warnings. Throws `invalid_argument`. */

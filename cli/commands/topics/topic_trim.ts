@@ -4,7 +4,9 @@ import { NO_RECORDS_REMARK } from "../../../core/cluster/retention/plan.ts";
 import type {
   Plan,
   ProglogClient,
+  TopicErasureOptions,
   TopicTrimOptions,
+  TrimOptions,
 } from "../../../net/client/mod.ts";
 import { type AnyCommand, Option } from "../../options/commander.ts";
 import {
@@ -20,12 +22,10 @@ import {
   runPlan,
 } from "../../shared/plan.ts";
 import { partitionOption } from "../../shared/topic_option.ts";
-import {
-  beforeOption,
-  requestTopicTrim,
-  trimLog,
-  trimTopic,
-} from "../logs/trim.ts";
+import { cutoffOption } from "../../shared/time_options.ts";
+import { futureTimeError, parseTime } from "../../text/times.ts";
+import { type Parsed, parseWholeNumber } from "../../text/units.ts";
+import { trimLog, warnOfWithheld } from "./partition_trim.ts";
 import { warnIfBackupStalled } from "./backup_warning.ts";
 import {
   changeTopics,
@@ -44,7 +44,7 @@ export function topicTrimCommand(): AnyCommand {
       "proglog topics trim mail --before 30d --erase-results",
       "proglog topics trim mail --erase-result-of order-1",
     ],
-  }).addOption(beforeOption().makeOptionMandatory(false))
+  }).addOption(beforeOption())
     .addOption(partitionOption("only this partition"))
     .addOption(commandLineOnly(
       new Option(
@@ -116,6 +116,74 @@ export function topicTrimCommand(): AnyCommand {
           trimTopic(client, cmd, execution, { ...options, topic }),
       });
     });
+}
+
+function beforeOption() {
+  return cutoffOption(
+    "--before <position>",
+    "new start: latest (deletes all records and keeps the settings), a local time such as 7d (ago), 08:30, 2026-01-31 or ISO 8601, or an offset in one partition",
+    // Either clock may be the wrong one, and the earlier time deletes less.
+    (text, nowMs) => parseBefore(text, Math.min(nowMs, Date.now())),
+  );
+}
+
+/**
+ * Parses --before as an offset, latest or a time. A future time is rejected, because it
+ * would delete every record.
+ */
+export function parseBefore(
+  text: string,
+  nowMs: number,
+): Parsed<TrimOptions["before"]> {
+  if (text === "latest") return { ok: true, value: text };
+  if (text === "now") return { ok: true, value: new Date(nowMs) };
+  if (/^\d+$/.test(text)) {
+    return parseWholeNumber(text, { min: 0, max: 2 ** 53 - 1 });
+  }
+  const time = parseTime(
+    text.replace(/^@/, ""),
+    nowMs,
+    `Invalid offset or time "${text}": use a form such as 1000000, 7d (ago), 08:30, 2026-01-31 or 2026-01-31T08:30:00Z`,
+  );
+  if (!time.ok) return time;
+  return time.value <= nowMs
+    ? { ok: true, value: new Date(time.value) }
+    : futureTimeError(time.value, { nowMs });
+}
+
+/** A trim of all partitions of a topic, or an erasure of its results. */
+type TopicTrim<Options> = Omit<Options, "mode"> & { readonly topic: string };
+
+/** Sends a trim of a topic, and returns its plan. */
+function requestTopicTrim(
+  client: ProglogClient,
+  { step }: Execution,
+  { topic, ...options }:
+    | TopicTrim<TopicTrimOptions>
+    | TopicTrim<TopicErasureOptions>,
+): Promise<Plan> {
+  return step<Plan>(
+    `topic ${topic}`,
+    (mode) => client.topic(topic).trim({ ...options, mode }),
+  );
+}
+
+/** Trims all partitions of a topic, unless --dry-run is set, and prints the plan. */
+async function trimTopic(
+  client: ProglogClient,
+  command: PlanCommand,
+  execution: Execution,
+  options: TopicTrim<TopicTrimOptions>,
+): Promise<void> {
+  const name = options.topic;
+  const plan = await requestTopicTrim(client, execution, options);
+  printPlan(plan, {
+    json: command.opts().json,
+    extraFields: { name },
+  });
+  if (options.before !== "latest") return;
+  const topic = await client.topics.describe(name, { partitions: true });
+  warnOfWithheld(name, topic.partitions);
 }
 
 /** Erases the results of a topic's deleted jobs, after the trim of one partition. */

@@ -47,14 +47,10 @@ import {
 } from "../../shared/plan.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { parseWholeNumber } from "../../text/units.ts";
-import {
-  describeLog,
-  renameCommand,
-  setLog,
-  toLogChanges,
-} from "../logs/logs.ts";
-import { mayCompactMore } from "../logs/compaction_options.ts";
-import { releaseCommand } from "../logs/release.ts";
+import { mayCompactMore } from "./compaction_options.ts";
+import { describeLog, setLog } from "./partition.ts";
+import { releaseCommand } from "./topic_release.ts";
+import { renameCommand } from "./topic_rename.ts";
 import { warnIfBackupStalled } from "./backup_warning.ts";
 import { topicTrimCommand } from "./topic_trim.ts";
 import {
@@ -79,6 +75,7 @@ import {
   isCompacted,
   listLimitKeys,
   readLabels,
+  toLogChanges,
   topicSettingOptions,
   toTopicChanges,
 } from "./topic_settings.ts";
@@ -158,10 +155,10 @@ function createCommand(): AnyCommand {
     const settings = { partitionCount: values.partitions, configs };
     const options = readClientOptions(cmd);
     const topic = await withClient(options, async ({ logs, topics }) => {
-      // The API of logs sets labels atomically, and agents of any version accept "/".
+      // The API of logs sets labels atomically.
       const { partitions, config, compact, dryRun, ifNotExists } = values;
       const needsTopic = partitions > 1 || config || compact || dryRun;
-      if ((labels || name.includes("/")) && !needsTopic && !ifNotExists) {
+      if (labels && !needsTopic && !ifNotExists) {
         await logs.create(name, toLogChanges(values));
         return await topics.describe(name);
       }

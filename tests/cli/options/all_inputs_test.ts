@@ -6,7 +6,6 @@
 import assert from "node:assert/strict";
 import type { Argument, Command, Option } from "commander";
 import { buildProgram } from "../../../cli/main.ts";
-import { resolveAlias } from "../../../cli/options/former_commands.ts";
 import { CONNECTION_HEADING } from "../../../cli/options/help_format.ts";
 import { INEFFECTIVE_RULES } from "../../../cli/options/option_effects.ts";
 import {
@@ -351,10 +350,10 @@ testEach(
   "every command refuses options that have no effect in combination",
   function* (command) {
     for (
-      const { command: path = "servers", options, when, others }
+      const { command: path = "cluster servers", options, when, others }
         of INEFFECTIVE_RULES
     ) {
-      if (resolveAlias(path) !== resolveAlias(commandPath(command))) continue;
+      if (path !== commandPath(command)) continue;
       const other = toEffectiveWords(command, others[0]);
       for (const name of options) {
         const alone = toWords(findOption(command, name));
@@ -394,7 +393,7 @@ testEach(
 
 Deno.test("INEFFECTIVE_RULES names existing commands and options", () => {
   const rows = INEFFECTIVE_RULES.map((
-    { command = "servers", options, others },
+    { command = "cluster servers", options, others },
   ) => [command, [...options, ...others]]);
   for (const [path, names] of rows) {
     const command = LEAVES.find((leaf) => commandPath(leaf) === path);
@@ -405,13 +404,15 @@ Deno.test("INEFFECTIVE_RULES names existing commands and options", () => {
   }
 });
 
-Deno.test("trim refuses an empty address in a variable or in the config file", async () => {
+Deno.test("topics trim refuses an empty address in a variable or in the config file", async () => {
   const file = Deno.makeTempFileSync({ suffix: ".yaml" });
   try {
     Deno.writeTextFileSync(file, 'addr: ""');
     for (const PROGLOG_ADDR of ["", "127.0.0.1:1,"]) {
       const { outcome, text } = await parse([
+        "topics",
         "trim",
+        "default",
         "--before",
         "1",
         "--config-file",
@@ -446,9 +447,13 @@ Deno.test("every client command uses a token instead of a certificate", async ()
       readClientOptions((await parse(toLine(command, words), env)).parsed);
     const env = { PROGLOG_AUTH_TOKEN: "secret" };
     const { bearer, tls } = await read([], env);
-    assert.deepEqual([bearer, Object.keys(tls)], [{ token: "secret" }, [
-      "caFile",
-    ]], commandPath(command));
+    assert.deepEqual(
+      [bearer, Object.keys(tls)],
+      [{ token: "secret" }, [
+        "caFile",
+      ]],
+      commandPath(command),
+    );
     assert.deepEqual((await read(["--token-file", "f"], env)).bearer, {
       tokenFile: "f",
     });

@@ -442,9 +442,11 @@ Deno.test("applySettings() accepts an unexpanded path that version 0.1.0 has cre
   const path = `${parent}/\${HOME}/data`;
   Deno.mkdirSync(path, { recursive: true });
   try {
-    const sources = [{ args: ["--data-dir", path] }, {
-      env: { PROGLOG_DATA_DIR: path },
-    }, { file: `data-dir: ${path}` }];
+    const sources = [
+      { args: ["--data-dir", path] },
+      { env: { PROGLOG_DATA_DIR: path } },
+      { file: `data-dir: ${path}` },
+    ];
     for (const given of sources) {
       assert.equal(parseValidOptions(given).dataDirectory, path);
     }
@@ -530,10 +532,10 @@ Deno.test("applySettings() accepts a list in the file only for a repeatable opti
     };
     applySettings(command, sources);
     const { header, file } = command.opts();
-    assert.deepEqual({ header, file }, {
-      header: ["a=1", "b=2,3"],
-      file: ["x y", "z"],
-    });
+    assert.deepEqual(
+      { header, file },
+      { header: ["a=1", "b=2,3"], file: ["x y", "z"] },
+    );
     Deno.writeTextFileSync(path, "key: [a, b]\n");
     command.exitOverride().configureOutput({ writeErr: () => undefined });
     assert.throws(
@@ -602,7 +604,7 @@ Deno.test("applySettings() does not set options that are restricted to the comma
   assert.deepEqual([consume["key"], consume["log"]], [undefined, "orders"]);
   assert.equal((await optionsOf("produce"))["follow"], undefined);
   assert.equal((await optionsOf("backup", "take"))["force"], false);
-  assert.equal((await optionsOf("restore"))["log"], undefined);
+  assert.equal((await optionsOf("backup", "restore"))["log"], undefined);
 });
 
 Deno.test("a string setting in YAML keeps its literal text", () => {

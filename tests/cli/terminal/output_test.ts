@@ -114,10 +114,13 @@ Deno.test("describeFailure() suggests a local read only to a command that can ma
     const error = new ProglogError("unavailable", "x", { details: { kind } });
     const advises = (command: string) =>
       describeFailure(error, command).text.includes("--consistency local");
-    assert.deepEqual(["consume", "get", "produce", "remove"].filter(advises), [
-      "consume",
-      "get",
-    ]);
+    assert.deepEqual(
+      ["consume", "get", "produce", "cluster remove"].filter(advises),
+      [
+        "consume",
+        "get",
+      ],
+    );
   }
 });
 

@@ -1,6 +1,5 @@
 /** Tests the listings of records that a wrong clock has put in the future. */
 import assert from "node:assert/strict";
-import { formatLogTable } from "../../../cli/commands/logs/logs.ts";
 import { formatTopicTable } from "../../../cli/commands/topics/topic_output.ts";
 import { formatAge } from "../../../cli/console/ui/format.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
@@ -12,11 +11,6 @@ const WRONG_CLOCK = /3 d ahead: wrong clock$/;
 Deno.test("formatTopicTable() attributes a last record in the future to a wrong clock", () => {
   const topic = { ...ROW, partitionCount: 1, recordCount: 1, configs: {} };
   assert.match(formatTopicTable([topic], { nowMs, width: 80 })[1], WRONG_CLOCK);
-});
-
-Deno.test("formatLogTable() attributes a last record in the future to a wrong clock", () => {
-  const log = { ...ROW, lowestOffset: 0, nextOffset: 1 };
-  assert.match(formatLogTable([log], nowMs, 80)[1], WRONG_CLOCK);
 });
 
 Deno.test("formatAge() of the console attributes a time in the future to a wrong clock", () => {

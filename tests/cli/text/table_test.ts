@@ -40,8 +40,8 @@ Deno.test("wrapText() breaks lines at spaces and does not split long words", () 
 });
 
 Deno.test("the help puts descriptions below their terms on a narrow terminal", async () => {
-  const program = await buildProgram("trim");
-  const trim = program.commands.find((command) => command.name() === "trim");
+  const program = await buildProgram("topics");
+  const trim = program.commands[0].commands.find((it) => it.name() === "trim");
   trim?.configureOutput({ getOutHelpWidth: () => 40 });
   const help = trim?.helpInformation() ?? "";
   assert.match(
@@ -56,11 +56,11 @@ Deno.test("the help puts descriptions below their terms on a narrow terminal", a
 });
 
 Deno.test("formatTable() aligns wide and combining characters", () => {
-  const rows = [["NODE", "ZONE", "UP"], ["東京-1", "港区", "1"], [
-    "Zu\u0308rich-1",
-    "a",
-    "2",
-  ]];
+  const rows = [
+    ["NODE", "ZONE", "UP"],
+    ["東京-1", "港区", "1"],
+    ["Zu\u0308rich-1", "a", "2"],
+  ];
   assert.deepEqual(formatTable(rows, { rightAligned: [1] }), [
     "NODE      ZONE  UP",
     "東京-1    港区  1",

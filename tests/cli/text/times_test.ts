@@ -11,7 +11,7 @@ import {
   formatPastTime,
   parseTime,
 } from "../../../cli/text/times.ts";
-import { parseBefore } from "../../../cli/commands/logs/trim.ts";
+import { parseBefore } from "../../../cli/commands/topics/topic_trim.ts";
 
 const NOW = new Date(2026, 0, 31, 12, 30).getTime();
 
@@ -102,8 +102,8 @@ Deno.test("parseTime() rejects a local time that daylight saving time skips", as
   ];
   const code = `import { parseTime } from "${times}";
     console.log(${
-    JSON.stringify(texts)
-  }.map((text) => parseTime(text, 0).ok).join());`;
+      JSON.stringify(texts)
+    }.map((text) => parseTime(text, 0).ok).join());`;
   // Clocks in Chile went from 00:00 to 01:00 on that day.
   const env = { TZ: "America/Santiago" };
   const { stdout } = await new Deno.Command(Deno.execPath(), {

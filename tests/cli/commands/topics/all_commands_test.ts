@@ -3,7 +3,6 @@
  * A command must cover all of them, or say on stderr that it does not.
  */
 import assert from "node:assert/strict";
-import { resolveAlias } from "../../../../cli/options/former_commands.ts";
 import { buildProgram } from "../../../../cli/main.ts";
 import type { AnyCommand } from "../../../../cli/options/commander.ts";
 import { TestCluster } from "../../support/cluster.ts";
@@ -33,11 +32,11 @@ const partial = (line: string, output: RegExp, advice: string): Row => (
 const whole = (line: string, output: RegExp): Row => ({ line, output });
 const bench = (name: string, options: string): Row[] => [
   partial(
-    `bench ${name} --log $T ${options}`,
+    `cluster bench ${name} --log $T ${options}`,
     /\d/,
     `cluster bench ${name} --topic $T -p 1`,
   ),
-  whole(`bench ${name} --topic $T -p 0 ${options}`, /\d/),
+  whole(`cluster bench ${name} --topic $T -p 0 ${options}`, /\d/),
 ];
 const jobs = (line: string, output: RegExp): Row[] => [
   partial(`queues ${line}`, output, "queues --topic $T"),
@@ -67,14 +66,6 @@ const TABLE: Record<string, readonly Row[]> = {
   get: [
     { ...whole("get k2 --log $T", /^v2\n$/), ...COMPACT },
     { ...whole("get k2 --topic $T", /^v2\n$/), ...COMPACT },
-  ],
-  trim: [
-    partial(
-      "trim --log $T --before 1 --dry-run",
-      /delete 1 record/,
-      "topics trim $T",
-    ),
-    whole("trim --topic $T --before 1ms --dry-run", /delete 3 records/),
   ],
   copy: [
     partial("copy --from $T --to copy-$T", /opied 1 record/, "copy --topic $T"),
@@ -129,7 +120,7 @@ const TABLE: Record<string, readonly Row[]> = {
   ],
   "topics describe": [whole("topics describe $T", /records +3,/), {
     ...whole("topics describe $T", /retention +paused in partition 2;/),
-    before: "logs set $T/2 --label proglog.retention-pause=confirmed",
+    before: "topics set $T -p 2 --label proglog.retention-pause=confirmed",
   }],
   "topics set": [
     whole("topics set $T --retention-age 1ms --dry-run", /delete 3 records/),
@@ -162,84 +153,50 @@ const TABLE: Record<string, readonly Row[]> = {
   ],
   "groups delete": [
     whole("groups delete c --kind cursor --topic $T --yes", /(\nc .*){3}/),
+    whole("groups delete c -t $T -p 0 --yes", /HELD BY\nc +t\d+ +0 .*\n$/),
+    { ...whole("groups delete c -p 0", /requires --topic/), code: 2 },
   ],
   "groups list": [
     whole("groups list --topic $T", /\ngt\d+ +group +t\d+ +Empty +0 +3 /),
   ],
   "groups reset": [
     whole("groups reset g$T --topic $T --to latest --yes", /skips 3 records/),
-  ],
-  "cursors list": [
-    partial("cursors list --log $T", /\nt\d+ +c /, "groups list --topic $T"),
-    whole("cursors list --topic $T", /\nt\d+\/2 +c /),
-  ],
-  "cursors reset": [
-    partial(
-      "cursors reset c --log $T --to 1 --yes",
-      /READER\nc .*\n[^c]/,
-      "groups reset c --kind cursor --topic $T",
-    ),
-    whole("cursors reset c --topic $T --to 1 --yes", /(\nc .*){3}/),
-  ],
-  "cursors delete": [
-    partial(
-      "cursors delete c --log $T --yes",
-      /READER\nc .*\n[^c]/,
-      "groups delete c --kind cursor --topic $T",
-    ),
-    whole("cursors delete c --topic $T --yes", /(\nc .*){3}/),
-  ],
-  "logs create": [{ ...whole("logs create $T", /already exists/), code: 1 }],
-  "logs describe": [
-    partial("logs describe $T", /offsets +0 \.\. 0/, "topics describe $T"),
-  ],
-  "logs set": [partial("logs set $T --label a=b", /a=b/, "topics set $T")],
-  "logs rename": [{
-    ...whole("logs rename $T new", /proglog copy --topic/),
-    code: 1,
-  }],
-  "logs release": [{
-    ...whole("logs release $T --yes", /released 1 paused log\nt\d+\/2: /),
-    before: "logs set $T/2 --label proglog.retention-pause=confirmed",
-  }],
-  "logs delete": [
-    { ...whole("logs delete $T", /--topic|topics delete/), code: 1 },
-    whole("logs delete $T --topic --yes", /deleted 3 records/),
+    whole("groups reset c --topic $T --to 1 --yes", /(\nc .*){3}/),
   ],
   // All logs have the same leader.
-  "transfer-leader": [{
-    ...whole("transfer-leader --log $T", /no other|only/),
+  "cluster transfer-leader": [{
+    ...whole("cluster transfer-leader --log $T", /no other|only/),
     code: 1,
   }],
-  "storage accept-loss": [
+  "repair accept-loss": [
     partial(
-      "storage accept-loss --log $T --dry-run",
+      "repair accept-loss --log $T --dry-run",
       /./,
       "repair accept-loss",
     ),
   ],
   "backup take": [whole("backup $D/$T.backup --log $T", /3 records/)],
-  restore: [{
+  "backup restore": [{
     ...whole(
-      "restore $D/$T.backup --log $T=new-$T",
+      "backup restore $D/$T.backup --log $T=new-$T",
       /^new-t\d+: restored, 3 records$/m,
     ),
     ...BACKUP,
   }],
-  "bench produce": bench("produce", "--yes --duration 10ms"),
-  "bench stream": bench("stream", "--yes --records 1"),
-  "bench consume": bench("consume", "--records 1"),
-  "bench latency": bench("latency", "--yes --duration 10ms"),
-  "bench failover": bench("failover", "--yes --duration 10ms"),
+  "cluster bench produce": bench("produce", "--yes --duration 10ms"),
+  "cluster bench stream": bench("stream", "--yes --records 1"),
+  "cluster bench consume": bench("consume", "--records 1"),
+  "cluster bench latency": bench("latency", "--yes --duration 10ms"),
+  "cluster bench failover": bench("failover", "--yes --duration 10ms"),
 };
 
 /** The commands that read a data directory, and have no agent to ask about topics. */
-const OFFLINE_COMMANDS = ["log repair", "log discarded"];
+const OFFLINE_COMMANDS = ["repair log", "repair discarded"];
 
 Deno.test("the table has a row for every command that takes a log or a topic", async () => {
   assert.deepEqual(
-    new Set(listCommands(await buildProgram(), []).map(resolveAlias)),
-    new Set([...Object.keys(TABLE), ...OFFLINE_COMMANDS].map(resolveAlias)),
+    new Set(listCommands(await buildProgram(), [])),
+    new Set([...Object.keys(TABLE), ...OFFLINE_COMMANDS]),
   );
 });
 

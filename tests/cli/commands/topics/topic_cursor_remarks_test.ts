@@ -1,6 +1,6 @@
 /** Tests the remarks of a change to a cursor in several partitions. */
 import assert from "node:assert/strict";
-import { changeTopicCursor } from "../../../../cli/commands/logs/topic_cursors.ts";
+import { changeTopicCursor } from "../../../../cli/commands/topics/topic_cursors.ts";
 import { executeDirectly } from "../../../../cli/shared/execution.ts";
 
 Deno.test("changeTopicCursor() keeps the count of each partition", async () => {

@@ -1,4 +1,4 @@
-/** The options that select the new position in `cursors reset` and `groups reset`. */
+/** The options that select the new position in `groups reset`. */
 import { SHIFT_MAX } from "../../../net/client/cursors.ts";
 import type { CursorPosition } from "../../../net/client/mod.ts";
 import {

@@ -32,7 +32,6 @@ import { formatRecordCount } from "../../text/units.ts";
 import { ignoreDenial, listUncommittedGroups } from "../copy/kafka/readers.ts";
 import { toPartition } from "../../shared/partitions.ts";
 import { describePartition } from "../../../core/text/vocabulary.ts";
-import { isReplaced } from "../../options/former_commands.ts";
 import type { Execution } from "../../shared/execution.ts";
 
 /** Maximum number of requests in flight. */
@@ -67,10 +66,7 @@ export function releaseCommand(): AnyCommand {
       await runPlan(
         cmd,
         (client, execution) =>
-          release(client, { names, prefix, nowMs }, {
-            execution,
-            usesStoredNames: isReplaced(cmd),
-          }),
+          release(client, { names, prefix, nowMs }, execution),
         (plan) => plan.logs.length > 0,
       );
     },
@@ -89,10 +85,7 @@ interface Selection {
 async function release(
   client: ProglogClient,
   selection: Selection,
-  { execution: { mode, step }, usesStoredNames }: {
-    readonly execution: Execution;
-    readonly usesStoredNames: boolean;
-  },
+  { mode, step }: Execution,
 ): Promise<Plan & { readonly logs: readonly string[] }> {
   const { logs } = client;
   const all = await Array.fromAsync(logs.list());
@@ -120,9 +113,7 @@ async function release(
   plans.sort((a, b) => b.records - a.records || (a.log < b.log ? -1 : 1));
   const sum = (field: "records" | "bytes" | "cursorCount"): number =>
     plans.reduce((total, plan) => total + plan[field], 0);
-  const noun = usesStoredNames ? "log" : "partition";
   const describe = (log: string): string => {
-    if (usesStoredNames) return log;
     const info = byName.get(log);
     return info ? describePartition(toPartition(info)) : "all topics";
   };
@@ -134,11 +125,11 @@ async function release(
     }`
   );
   if (plans.length > LISTED_MAX) {
-    remarks.push(`and ${plans.length - LISTED_MAX} more ${noun}s`);
+    remarks.push(`and ${plans.length - LISTED_MAX} more partitions`);
   }
   remarks.push(...describeOmitted(all, selection, changes));
   const count = plans.some(({ log }) => log === "*") ? "all" : plans.length;
-  const change = `release ${count} paused ${noun}${count === 1 ? "" : "s"}`;
+  const change = `release ${count} paused partition${count === 1 ? "" : "s"}`;
   return {
     ...localPlan(change, mode, remarks),
     records: sum("records"),

@@ -1,10 +1,8 @@
 // Tests of the --before option and the errors of `proglog topics trim`.
 
 import assert from "node:assert/strict";
-import {
-  parseBefore,
-  unconfirmedTrimError,
-} from "../../../../cli/commands/logs/trim.ts";
+import { unconfirmedTrimError } from "../../../../cli/commands/topics/partition_trim.ts";
+import { parseBefore } from "../../../../cli/commands/topics/topic_trim.ts";
 import { findHint } from "../../../../cli/terminal/hints.ts";
 import { TestCluster } from "../../support/cluster.ts";
 

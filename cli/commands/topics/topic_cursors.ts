@@ -26,18 +26,6 @@ export interface TopicCursorChange {
 /** Matches a remark that has a count but names no partition, as "this deletes 3 dead jobs". */
 const COUNT_PATTERN = /^(?!.*partition \d).* \d+ /;
 
-/** Returns a function that keeps the items in the logs of a topic, ordered by partition. */
-export async function selectByTopic(
-  { topics }: ProglogClient,
-  topic: string,
-): Promise<<T extends { readonly log: string }>(items: readonly T[]) => T[]> {
-  const { partitions } = await topics.describe(topic, { partitions: true });
-  return (items) => {
-    const byLog = Map.groupBy(items, ({ log }) => log);
-    return partitions.flatMap(({ log }) => byLog.get(log) ?? []);
-  };
-}
-
 /**
  * Changes a cursor in each partition that has it, and returns the combined plan. It
  * first checks all partitions, so that a rejection in one leaves the others unchanged.

@@ -61,7 +61,7 @@ export class LossReport {
   #recordDetails(): void {
     const { options, sections, loop, proposals } = this.#parts;
     const { term } = loop.leadership;
-    if (term === this.#checkedTerm || !loop.isCurrentLeader) return;
+    if (term === this.#checkedTerm || !loop.isWritableLeader) return;
     this.#checkedTerm = term;
     const { forcedElections, status } = loop.raft;
     const election = forcedElections.at(-1);

@@ -2,6 +2,7 @@
  * Defines the services that all subsystems of an agent share, and creates them
  * for a real machine.
  */
+import type { LevelVersion } from "../../core/cluster/features/feature_levels.ts";
 import { CoalescingScheduler } from "../../core/timing/coalescing_scheduler.ts";
 import type { Clock, Disk, Random, Scheduler } from "../../core/env.ts";
 import { NodeBudget } from "../../core/node_budget.ts";
@@ -24,6 +25,8 @@ export interface Host {
   readonly logger: Logger;
   readonly events: EventCounts;
   readonly nodeBudget: NodeBudget;
+  /** Replaces the level and version of this release, so that the simulator can run another. */
+  readonly supported?: LevelVersion;
   /**
    * Reports a fatal error. The agent stops with the cause from the first call.
    */

@@ -63,8 +63,7 @@ export class ReplicaStorage implements NodeStorage {
   }
 
   createEraseCommand(): Command {
-    const { sections, packStatus } = this.#replica;
-    return createEraseCommand(sections, packStatus.oldestErasure);
+    return createEraseCommand(this.#replica.packStatus.oldestErasure);
   }
 
   enable(address: ArchiveAddress): Promise<void> {

@@ -393,7 +393,7 @@ export class Claim {
     this.floorIndex = Math.max(this.floorIndex, index + 1);
   }
 
-  /** Compares the newest objects for which no head vouches, as 0.5.0 writes them. */
+  /** Compares the newest objects for which no head vouches, as in an archive without heads. */
   async #checkListing(listing: BackupListing): Promise<void> {
     const { term, history } = this.#parts;
     const { lastIndex, points, tails } = Catalog.fromListing(listing);
@@ -401,7 +401,7 @@ export class Claim {
       throw foreignError(term.prefix, lastIndex);
     }
     const manifestName = points.at(-1)?.manifestName ?? "";
-    // A copy that still runs 0.5.0 may write entries that the head has passed.
+    // A tail without a receipt may be foreign although the head has passed it.
     const latest = listing.tails.filter(({ key }) => !listing.receipts.has(key))
       .reduce<Tail | undefined>(
         (a, b) => a && a.timeMs > b.timeMs ? a : b,
@@ -511,8 +511,8 @@ interface OwnerProbe {
  * Resolves to whether the owner of a prefix is running. A clone of its devices has
  * its history and its creation times, and looks like the owner after a crash.
  *
- * A running owner deletes all probe objects at each of its checks, as 0.6.0 does
- * too. A leader therefore writes a probe, and watches whether it disappears.
+ * A running owner deletes all probe objects at each of its checks. A
+ * leader therefore writes a probe, and watches whether it disappears.
  */
 async function isOwnerRunning(probe: OwnerProbe): Promise<boolean> {
   for (let count = 0; count < DELETIONS_MIN; count++) {

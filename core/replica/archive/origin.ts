@@ -7,7 +7,7 @@
  *   prefix | index | time | released term | marks
  *
  * The prefix, index and time are those of a `Suspicion`, with an empty prefix if there
- * is none. Version 0.6.0 omits and ignores the released term, and 0.7.0 the marks.
+ * is none. A file of 0.6.0 ends before the released term, and one of 0.7.0 before the marks.
  * Numbers are varints, and the prefix has a one-byte length.
  */
 import type { Head } from "../../archive/owner_objects.ts";
@@ -111,7 +111,7 @@ export class Origin {
 
   /**
    * Reports whether the node is suspected, and one of the heads shows that its own
-   * history has owned the prefix since. A leader of 0.6.0 vouches in no other way.
+   * history has owned the prefix since.
    */
   isRefutedBy(prefix: string, ownHeads: readonly Head[]): boolean {
     const suspicion = this.#suspicion;

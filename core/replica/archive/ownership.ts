@@ -132,7 +132,7 @@ export class Ownership {
     if (leadership.leaderId !== undefined) {
       this.#firstTerm = Math.min(this.#firstTerm, leadership.term);
     }
-    if (!loop.isCurrentLeader) return undefined;
+    if (!loop.isWritableLeader) return undefined;
     this.#ledTerm = leadership.term;
     const history = this.#history;
     const term = new ArchiveTerm(this.#parts);
@@ -353,7 +353,7 @@ export class Ownership {
     const { sections, loop } = this.#parts;
     const current = this.poll();
     if (current !== undefined) return current;
-    if (!loop.isCurrentLeader || sections.storage.archive !== undefined) {
+    if (!loop.isWritableLeader || sections.storage.archive !== undefined) {
       throw notLeaderError(loop.leadership.leaderId);
     }
     throw new ProglogError(

@@ -1,6 +1,6 @@
 /**
  * Replicates the suspicion that a cluster is a copy of the owner of its prefix. It is
- * a reserved label of the default log, which every feature level can store:
+ * a reserved label of the default log:
  *
  *   PREFIX          Another cluster has used the prefix. Only an operator ends this.
  *   PREFIX VOTERS   A leader's directory was copied or moved. VOTERS is the checksum

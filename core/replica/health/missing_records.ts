@@ -5,8 +5,8 @@
  * starts, and no pack holds it.
  *
  * The condition is transient on a node that has received a snapshot but not yet
- * applied the entries that deleted or moved the records. On a node where
- * version 0.1.0 or 0.2.0 dropped segments on its own, it persists until the
+ * applied the entries that deleted or moved the records. On a node whose data
+ * directory lacks segments that the leader never released, it persists until the
  * node has installed packs that hold the records.
  */
 import type { Logs } from "../../cluster/logs/logs.ts";

@@ -1,7 +1,6 @@
 /**
  * Tracks the storage health of a group's members. The leader and its followers
- * exchange a `StorageReport` with each heartbeat. Versions before 0.3.0 send no
- * reports and ignore those that they receive.
+ * exchange a `StorageReport` with each heartbeat.
  */
 import { formatFullFollowers } from "../../text/full_disks.ts";
 import { ProglogError } from "../../errors.ts";

@@ -17,6 +17,7 @@ import type { Persist } from "../../raft/ready.ts";
 import { stoppingError } from "../errors.ts";
 import { BurstGate } from "./burst_gate.ts";
 import type { RaftCall, ReadyWorker, ReplicaRaft } from "./ready_worker.ts";
+import type { Sections } from "../../cluster/sections.ts";
 import type { MemoryAccount, NodeMemory } from "../node_memory.ts";
 import type { PendingRequests } from "../pending_requests.ts";
 import type { ReplicaReader } from "../reads/reader.ts";
@@ -68,6 +69,7 @@ export interface LoopParts {
   readonly reclaimer: { handleWrites(totalBytes: number): void };
   readonly checkpoints: Checkpoints;
   readonly pendingEntries: PendingEntries;
+  readonly sections: Pick<Sections, "features">;
 }
 
 /** Serializes all access to a replica's Raft node. */
@@ -129,6 +131,14 @@ export class ReplicaLoop {
     const { role, term } = this.leadership;
     return role === "leader" &&
       this.#parts.pendingEntries.applied.term === term;
+  }
+
+  /**
+   * Whether this node is the current leader and accepts every command. The leader's
+   * background tasks wait for it, because an upgrade may keep it from writing.
+   */
+  get isWritableLeader(): boolean {
+    return this.isCurrentLeader && this.#parts.sections.features.isCurrent;
   }
 
   /** Calls `listener` after each turn, until it is removed. */

@@ -4,9 +4,8 @@
  * segment that holds the command and asks for it to be packed, and the leader
  * rewrites the older packs that hold deleted records.
  *
- * The time is counted from the previous erasure. Before the first one, the
- * replicated state may not change, because that would raise the feature level.
- * Each node then notes in its file "first_deletion" when it first saw a deletion.
+ * The time is counted from the previous erasure. Before the first one, each node
+ * notes in its file "first_deletion" when it first saw a deletion.
  */
 import {
   allocateWindow,

@@ -3,7 +3,6 @@
  * restart the deadline of an unfinished one: its command names the oldest such
  * request, so the deadline also survives restarts and elections.
  */
-import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import type { Command } from "../../cluster/replicated_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import {
@@ -112,12 +111,11 @@ export class ErasureProgress {
 
 /** Returns the command that requests an erasure, given the oldest unfinished one. */
 export function createEraseCommand(
-  { features }: Pick<Sections, "features">,
   oldest: ErasureRequest | undefined,
 ): Command {
   return encodeStorageCommand(
-    oldest !== undefined && features.level >= FEATURES.deletionGuards.level
-      ? { kind: "extend_erasure", oldest }
-      : { kind: "erase" },
+    oldest === undefined
+      ? { kind: "erase" }
+      : { kind: "extend_erasure", oldest },
   );
 }

@@ -41,7 +41,7 @@ const STATUS_TTL_MS = 5 * SECOND_MS;
 /** The dependencies of `IntakeController`. */
 export interface IntakeControllerParts {
   readonly options: Pick<ReplicaOptions, "clock" | "nodeId" | "packs">;
-  readonly loop: Pick<ReplicaLoop, "raft" | "leadership">;
+  readonly loop: Pick<ReplicaLoop, "isWritableLeader" | "raft">;
   readonly reports: Pick<StorageReports, "followers">;
   readonly policy: Pick<SegmentPolicy, "pressure">;
   readonly manifestInstaller: { readonly isDue: boolean };
@@ -125,7 +125,7 @@ export class IntakeController {
     this.#spanBytesMin = Math.min(...pressures.values().map(getSpanBytes));
     // The leader's next job may be waiting for that follower.
     const isStuck = this.#isStuck(isInstalling ? nowMs : this.#progressAtMs);
-    if (isStuck || loop.leadership.role !== "leader") pressures.clear();
+    if (isStuck || !loop.isWritableLeader) pressures.clear();
     this.#setRate(pressures, nowMs);
   }
 

@@ -4,7 +4,6 @@
  * copies the records that remain, and lists the others as lost. Followers check
  * that manifest like any other, so one that can read such a record refuses it.
  */
-import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import { proposeFence } from "../../cluster/transactions/fence_label.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
@@ -68,7 +67,6 @@ export class LossAcceptance {
     if (lost.length === 0 && doubt !== undefined) throw doubt;
     this.#options.checkLoss?.(lost);
     if (this.#options.dryRun || packs.size === 0) return this.#describe(lost);
-    await this.#parts.commands.require(FEATURES.lostPacks);
     if (lost.length > 0) await this.#requestFence();
     return this.#describe(await this.#salvage(packs));
   }

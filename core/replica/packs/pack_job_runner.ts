@@ -11,7 +11,6 @@
  */
 import { writeManifest } from "../../archive/manifests.ts";
 import { assert } from "../../assert.ts";
-import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import { encodeStorageCommand } from "../../cluster/storage/storage_state.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
@@ -123,7 +122,8 @@ export class PackJobRunner {
   /** Whether this node is the leader, knows which records are live, and has them. */
   get isAble(): boolean {
     const { loop, sections, missing, storage } = this.#parts;
-    return loop.isCurrentLeader && !sections.isSuspended && !missing.mayExist &&
+    return loop.isWritableLeader && !sections.isSuspended &&
+      !missing.mayExist &&
       (sections.storage.archive === undefined || storage.prefix !== "");
   }
 
@@ -289,28 +289,16 @@ export class PackJobRunner {
     { names, base, pause }: Attempt,
   ): Promise<EncodedManifest> {
     const { partBytes } = this.#parts.storage.limits;
-    return await this.#shouldSplit()
+    return this.#needsParts
       ? await splitManifest(manifest, { base, names, partBytes, pause })
       : { manifest, bytes: await encodeManifest(manifest, pause) };
   }
 
-  /**
-   * Resolves to whether the next manifest has parts. A small manifest needs none,
-   * so it does not raise the feature level and prevent a downgrade.
-   */
-  async #shouldSplit(): Promise<boolean> {
-    const { manifests: { stored }, storage, commands } = this.#parts;
-    if (stored.parts !== undefined) return true;
+  /** Whether the next manifest has parts. A small manifest is a single file. */
+  get #needsParts(): boolean {
+    const { manifests: { stored }, storage } = this.#parts;
     const bytesMax = WHOLE_MANIFEST_PARTS_MAX * storage.limits.partBytes;
-    try {
-      const isLarge = stored.bytes.length > bytesMax;
-      if (isLarge) await commands.require(FEATURES.manifestParts);
-      return isLarge;
-    } catch (error) {
-      // Version 1 is slower, and holds any manifest.
-      if (!isProglogError(error)) throw error;
-      return false;
-    }
+    return stored.parts !== undefined || stored.bytes.length > bytesMax;
   }
 
   /** Uploads a manifest, and those of its parts that the prefix lacks. */

@@ -247,14 +247,14 @@ export class PackManager {
 
   /** Whether something has changed that the last step could not act on. */
   get #hasNewWork(): boolean {
-    const { manifests, sections, reports, leadership } = this.#parts;
+    const { manifests, sections, reports, loop } = this.#parts;
     const { storage, transactions: { firstOpenIndex } } = sections;
     const { name, index } = manifests.stored.manifest;
     const { wantedIndex } = this.#policy;
     const needsAssessment = this.intake.isBehind && wantedIndex === 0 &&
       this.#policy.backlogBytes > 0;
     // A job stops before the first entry of an open transaction.
-    const canPackMore = leadership.role === "leader" &&
+    const canPackMore = loop.isWritableLeader &&
       firstOpenIndex - 1 > index &&
       Math.max(wantedIndex, reports.wantedIndex) > index;
     return name !== this.#settledName || this.#manifestInstaller.isDue ||
@@ -313,8 +313,7 @@ export class PackManager {
     // A damaged pack must not hold up the erasure of other records for ever.
     if (this.#erasure.isDue && this.#erasure.wantedIndex === 0) {
       const { oldest } = this.#erasureProgress.update();
-      const command = createEraseCommand(this.#parts.sections, oldest);
-      const result = await commands.execute(command);
+      const result = await commands.execute(createEraseCommand(oldest));
       if (!result.ok) throw rejectedError(result);
       return true;
     }

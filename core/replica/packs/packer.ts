@@ -4,7 +4,6 @@
  * of earlier manifests may be deleted. replacement.ts has the only exception.
  */
 import { getCompaction } from "../../cluster/logs/compaction_settings.ts";
-import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { findExpiredRanges } from "../../pack/compaction/progress.ts";
 import { ProglogError } from "../../errors.ts";
@@ -108,9 +107,7 @@ export class Packer {
     this.#wasWaitingForMajority = this.#isWaitingForMajority;
     if (!this.mayRun || this.#isWaitingForFollowers) return false;
     const job = this.#selectJob(await this.#plan(wantedIndex, pause));
-    if (job === undefined) return false;
-    await this.#parts.commands.require(FEATURES.packs);
-    if (!this.mayRun) return false;
+    if (job === undefined || !this.mayRun) return false;
     await this.#start(job, pause);
     return true;
   }

@@ -138,8 +138,7 @@ export interface PackStatus {
   readonly isWaitingForBackup: boolean;
   /**
    * The error of the last attempt to pack or to install a manifest, unless a later
-   * attempt has succeeded. Its `details.kind` starts with "feature_" if the
-   * feature level prevents packing.
+   * attempt has succeeded.
    */
   readonly lastError: ProglogError | undefined;
   /**

@@ -137,7 +137,7 @@ export class AtomicWriter {
 
   /**
    * Proposes a command, and resolves to its encoded result. Rejects like
-   * `Replica.propose`. The caller must have checked the feature level.
+   * `Replica.propose`.
    *
    * If `watch` is invalidated before the command is queued, it rejects with
    * `overloaded`. Otherwise the watch is closed at that point, and stays valid.
@@ -174,9 +174,10 @@ export class AtomicWriter {
     };
     this.#inFlightBytes += sizeBytes;
     try {
-      const result = await (this.#deferredAppends.length === 0
-        ? start()
-        : this.#wait(this.#waitingWrites, bytes.length, start));
+      const result =
+        await (this.#deferredAppends.length === 0
+          ? start()
+          : this.#wait(this.#waitingWrites, bytes.length, start));
       if (!result.ok) {
         throw rejectedError(result);
       }

@@ -70,7 +70,7 @@ export abstract class LocalEntry implements PendingEntry, EntryWaiter {
   abstract readonly logId: LogId;
   abstract readonly baseOffset: Offset;
   abstract readonly recordCount: number;
-  /** Only versions before 0.4.0 propose copies of earlier records. */
+  /** A proposed entry holds new records, never copies of earlier ones. */
   readonly isCarried = false;
   abstract readonly codec: Codec;
   /** The size of the entry in the log. It is an estimate until `seal`. */

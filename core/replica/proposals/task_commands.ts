@@ -6,7 +6,6 @@
  * time. Until its outcome is known, all other commands are rejected, because they
  * were planned without its effect.
  */
-import type { Feature } from "../../cluster/features/feature_levels.ts";
 import type { Command, CommandResult } from "../../cluster/replicated_state.ts";
 import { ProglogError, withOutcome } from "../../errors.ts";
 import type { Term } from "../../ids.ts";
@@ -47,34 +46,12 @@ export class TaskCommands {
    * after the deadline, and with "not_done" while another command is overdue.
    */
   execute(command: Command): Promise<CommandResult> {
-    return this.#submit(() => this.#parts.proposals.execute(command));
-  }
-
-  /** Does nothing, until its callers are gone. */
-  require(_: Feature): Promise<void> {
-    return Promise.resolve();
-  }
-
-  /** Throws `unavailable` while a command is overdue. */
-  checkNoneOverdue(): void {
-    const { leadership, pendingEntries, proposals } = this.#parts;
-    // The state shows that a command has ended even if its result never arrives.
-    const isDrained = proposals.nextEntry === undefined &&
-      pendingEntries.applied.index === pendingEntries.lastIndex;
-    for (const submission of this.#overdue) {
-      const hasEnded = isDrained || submission.term !== leadership.term;
-      if (!hasEnded) throw withOutcome(overdueError(), "not_done");
-      this.#overdue.delete(submission);
-    }
-  }
-
-  /** Calls `start` synchronously, so that the caller's checks still hold. */
-  #submit<T>(start: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.checkNoneOverdue();
       const { leadership: { term }, options: { watcher } } = this.#parts;
       const submission = { term };
-      const result = start();
+      // The command is proposed synchronously, so that the caller's checks still hold.
+      const result = this.#parts.proposals.execute(command);
       const cancel = this.#startDeadline(() => {
         const error = overdueError();
         if (this.#overdue.size === 0) {
@@ -90,6 +67,19 @@ export class TaskCommands {
       };
       result.then(settle, settle);
     });
+  }
+
+  /** Throws `unavailable` while a command is overdue. */
+  checkNoneOverdue(): void {
+    const { leadership, pendingEntries, proposals } = this.#parts;
+    // The state shows that a command has ended even if its result never arrives.
+    const isDrained = proposals.nextEntry === undefined &&
+      pendingEntries.applied.index === pendingEntries.lastIndex;
+    for (const submission of this.#overdue) {
+      const hasEnded = isDrained || submission.term !== leadership.term;
+      if (!hasEnded) throw withOutcome(overdueError(), "not_done");
+      this.#overdue.delete(submission);
+    }
   }
 
   /** Starts a deadline, and returns a function that cancels it. */

@@ -196,8 +196,7 @@ export class Repair implements DamageRepair {
 
   /**
    * The base snapshot, or undefined if it may cover live records that are in no pack. That is
-   * possible on a node where an older version dropped segments without
-   * consulting the leader.
+   * possible on a node that lacks segments which the leader never released.
    */
   get #shareableBase(): AppliedState | undefined {
     const { recovered: { sections, snapshots }, missing } = this.#parts;

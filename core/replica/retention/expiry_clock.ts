@@ -3,15 +3,9 @@
  * delete or expire something. The leader commits the state of its clock after a
  * jump and periodically. Every node continues from that state with its monotonic
  * clock, so a restart, an election or a new member cannot make a jump look correct.
- *
- * Below the feature level of that command, each node saves its own state in the
- * file "clock". The layout is permanent:
- *
- *   | `CLOCK_STATE` | CRC-32 of the preceding bytes, u32 |
  */
 import { crc32 } from "../../bytes/crc32.ts";
-import { decode, encode, struct, u32 } from "../../bytes/layout.ts";
-import { FEATURES } from "../../cluster/features/feature_levels.ts";
+import { decode, struct, u32 } from "../../bytes/layout.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { encodeStorageCommand } from "../../cluster/storage/storage_state.ts";
 import {
@@ -25,7 +19,6 @@ import {
   JUMP_ACCEPTED_AFTER_MS,
   sumJumps,
 } from "../../cluster/trusted_time.ts";
-import { replaceFileDurably } from "../../disk/directories.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { CLOCK_SKEW_MAX_MS } from "../../log/read/time_search.ts";
 import { readFileTolerant } from "../../log/tolerant_read.ts";
@@ -48,8 +41,8 @@ const FILE = struct({ state: CLOCK_STATE, crc: u32 });
 /** The dependencies of `ExpiryClock`. */
 export interface ExpiryClockParts {
   readonly options: ReplicaOptions;
-  readonly sections: Pick<Sections, "logs" | "storage" | "features">;
-  readonly loop: Pick<ReplicaLoop, "isCurrentLeader" | "addPoller">;
+  readonly sections: Pick<Sections, "logs" | "storage">;
+  readonly loop: Pick<ReplicaLoop, "isWritableLeader" | "addPoller">;
   readonly reports: Pick<StorageReports, "fullError">;
   readonly space: Pick<DiskSpace, "canAdvanceClock">;
   readonly commands: Pick<TaskCommands, "execute">;
@@ -112,7 +105,7 @@ export class ExpiryClock implements CompactionTimes {
       state: distrustAfter(state, Math.floor(appendedMs)),
       atMs,
     };
-    // The file must show the jump before appends hide it.
+    // The jump must be saved before appends hide it.
     this.#anchor = { state: createClockState(appendedMs), atMs };
   }
 
@@ -218,8 +211,7 @@ export class ExpiryClock implements CompactionTimes {
       (elapsedMs >= CLOCK_SAVE_INTERVAL_MS && this.#hasSpace);
     const isOnlyInFile = this.#saved !== undefined &&
       storage.clock === undefined;
-    if (!isOutdated && !isOnlyInFile) return false;
-    return this.#isReplicated ? loop.isCurrentLeader : isOutdated;
+    return (isOutdated || isOnlyInFile) && loop.isWritableLeader;
   }
 
   /**
@@ -235,22 +227,12 @@ export class ExpiryClock implements CompactionTimes {
 
   /** Saves the state, and resolves to a pause if it must be retried. */
   async #save(): Promise<number | undefined> {
-    const { commands, options: { disk } } = this.#parts;
-    const reading = this.#read();
-    const { state } = reading;
+    const { state } = this.#read();
     try {
-      if (this.#isReplicated) {
-        await commands.execute(encodeStorageCommand({ kind: "clock", state }));
-        this.#adoptReplicatedState();
-      } else {
-        const crc = crc32(encode(CLOCK_STATE, state));
-        await replaceFileDurably(
-          disk,
-          this.#path,
-          encode(FILE, { state, crc }),
-        );
-        this.#saved = this.#anchor = reading;
-      }
+      await this.#parts.commands.execute(
+        encodeStorageCommand({ kind: "clock", state }),
+      );
+      this.#adoptReplicatedState();
       return undefined;
     } catch (error) {
       // The previous state stays valid: it only makes more time look like a jump.
@@ -270,10 +252,6 @@ export class ExpiryClock implements CompactionTimes {
       if (!isProglogError(error, "corrupt")) throw error;
       return undefined;
     }
-  }
-
-  get #isReplicated(): boolean {
-    return this.#parts.sections.features.level >= FEATURES.deletionGuards.level;
   }
 
   get #path(): string {

@@ -102,7 +102,7 @@ export class RestoredLogs {
     const changes: [LogId, typeof CONFIRMED | ""][] = [];
     for (const id of ids) {
       await this.#slicer.yieldIfDue();
-      if (!loop.isCurrentLeader) throw notLeaderError(undefined);
+      if (!loop.isWritableLeader) throw notLeaderError(undefined);
       const log = logs.get(id);
       if (log === undefined || log.labels.get(PAUSE_LABEL) === CONFIRMED) {
         continue;

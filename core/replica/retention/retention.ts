@@ -177,7 +177,7 @@ export class Retention {
    */
   get #knowsLimits(): boolean {
     const { loop, pendingEntries } = this.#parts;
-    return loop.isCurrentLeader && !pendingEntries.mayHaveMissedLimits &&
+    return loop.isWritableLeader && !pendingEntries.mayHaveMissedLimits &&
       !this.#isStopped;
   }
 

@@ -3,7 +3,6 @@
  * stream forget its producers (core/cluster/streams/producers.ts).
  */
 import { STREAM_TYPE_LABEL } from "../../cluster/topics/compaction_rules.ts";
-import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { computeBase } from "../../cluster/streams/producers.ts";
 import type { RecordReader } from "../../cluster/streams/state_headers.ts";
@@ -50,8 +49,8 @@ export class StreamBaseWriter {
 
   /** Reports whether `save` must precede a trim of a log. */
   appliesTo(logId: LogId): boolean {
-    const { logs, features, isSuspended } = this.#parts.sections;
-    return features.level >= FEATURES.streamDeltas.level && !isSuspended &&
+    const { logs, isSuspended } = this.#parts.sections;
+    return !isSuspended &&
       logs.settings(logId)?.labels.has(STREAM_TYPE_LABEL) === true;
   }
 

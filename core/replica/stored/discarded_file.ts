@@ -10,8 +10,8 @@
  *   16     entries, as in a segment but without damaged ones
  *          names: a JSON object of log names by log ID, up to the end of the file
  *
- * Since 0.7.0, that object also has the key "withheld" if the outcomes of the
- * transactions are known: a list of `WithheldBatch`. Version 0.6.0 ignores it.
+ * That object also has the key "withheld" if the outcomes of the
+ * transactions are known: a list of `WithheldBatch`.
  */
 import {
   allocateWindow,

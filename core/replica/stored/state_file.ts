@@ -300,7 +300,7 @@ function toHardState(
  * Returns "doubtful" if the log may have lost acknowledged entries, and "whole"
  * if it has not. The log becomes doubtful if the last run acknowledged unsynced
  * entries, did not shut down cleanly, and wrote them to another cache than
- * `cacheId`. The field name `memory` and its values are part of the released API.
+ * `cacheId`. The field name `memory` and its values are part of the public API.
  */
 function getLogIntegrity(
   { memory, isUnsynced }: Slot,

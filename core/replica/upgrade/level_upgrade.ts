@@ -9,7 +9,7 @@ import {
 } from "../../cluster/features/feature_state.ts";
 import { tryDecodeLogCommand } from "../../cluster/logs/log_commands.ts";
 import type { Command, CommandResult } from "../../cluster/replicated_state.ts";
-import { FEATURE_LEVEL } from "../../cluster/section_tags.ts";
+import { FEATURE_LEVEL, STREAM_BASES } from "../../cluster/section_tags.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { CONTACT_TIMEOUT_MS } from "../../cluster/voter_set.ts";
 import { isPinCommand } from "../../cluster/features/pin.ts";
@@ -92,7 +92,9 @@ export class LevelUpgrade {
   checkCommand(command: Command): ProglogError | undefined {
     const { error } = this;
     if (error === undefined) return undefined;
+    // The trim of a stream first saves the stream's producers.
     const isAllowed = command.section === FEATURE_LEVEL ||
+      command.section === STREAM_BASES ||
       isPinCommand(command) || tryDecodeLogCommand(command)?.kind === "trim";
     return isAllowed ? undefined : error;
   }

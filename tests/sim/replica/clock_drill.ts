@@ -24,7 +24,7 @@ export interface DrillRunner {
   waitForLeader(): Promise<Replica>;
 }
 
-/** Runs the drill. Half of the seeds use the feature level that replicates the clock. */
+/** Runs the drill. */
 export async function runClockDrill(
   cluster: ReplicaCluster,
   seed: number,
@@ -36,9 +36,6 @@ export async function runClockDrill(
     cluster.runChecks([
       run(await runner.waitForLeader()).catch(ignoreRejection),
     ]);
-  if (random.chance(0.5)) {
-    await onLeader(({ featureGate }) => featureGate.raise({ dryRun: false }));
-  }
   const change = { retentionMs: 30 * DAY_MS };
   const bytes = encodeLogCommand({
     kind: "create",
@@ -79,7 +76,7 @@ export async function runClockDrill(
     if (logs.startOffset(id) !== 0) {
       fail("Clock: a jump has expired recent records");
     }
-    cluster.countEvent(storage.clock ? "clock_replicated" : "clock_in_file");
+    if (storage.clock !== undefined) cluster.countEvent("clock_replicated");
   }
 }
 

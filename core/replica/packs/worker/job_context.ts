@@ -94,7 +94,7 @@ export class JobContext implements LogStarts {
    */
   readonly keepsBatch = (run: Run): boolean => {
     const log = this.#logs.get(run.logId);
-    return log !== undefined && log.allowsBatches && !log.isCompacted &&
+    return log !== undefined && !log.isCompacted &&
       getRecordBytes(run) >= this.limits.batchBytes;
   };
 

@@ -5,7 +5,6 @@
 import { assert } from "../../../assert.ts";
 import { releaseBytes } from "../../../bytes/releasable_bytes.ts";
 import { isCompacted } from "../../../cluster/logs/compaction_settings.ts";
-import { FEATURES } from "../../../cluster/features/feature_levels.ts";
 import type { Sections } from "../../../cluster/sections.ts";
 import type { LogId } from "../../../ids.ts";
 import type { ByteRange } from "../../../object_store.ts";
@@ -41,7 +40,7 @@ const PAGE_BYTES_TARGET = 1536 * 1024;
 
 /** The dependencies of `JobHost`. */
 export interface JobHostParts {
-  readonly sections: Pick<Sections, "logs" | "features">;
+  readonly sections: Pick<Sections, "logs">;
   readonly storage: PackStorage;
   readonly counters: PackCounters;
 }
@@ -205,7 +204,7 @@ export class JobHost implements HostMethods {
 
   /** Returns the state of a log, and records it as sent. */
   #describeLog(logId: LogId): LogRow {
-    const { logs, features } = this.#parts.sections;
+    const { logs } = this.#parts.sections;
     const startOffset = logs.startOffset(logId);
     const settings = logs.settings(logId);
     this.#sentStarts.set(logId, startOffset);
@@ -214,7 +213,6 @@ export class JobHost implements HostMethods {
       startOffset,
       isCompacted: settings !== undefined && isCompacted(settings),
       mayHaveGaps: logs.mayHaveGaps(logId),
-      allowsBatches: features.level >= FEATURES.packedBatches.level,
     };
   }
 

@@ -46,8 +46,6 @@ export interface LogRow {
   readonly startOffset: number | undefined;
   readonly isCompacted: boolean;
   readonly mayHaveGaps: boolean;
-  /** Whether the feature level allows Kafka batches in packs. */
-  readonly allowsBatches: boolean;
 }
 
 /** The progress of a log's compaction. */

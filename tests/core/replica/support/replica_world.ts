@@ -29,7 +29,6 @@ import type {
   BootstrapMember,
   ReplicaOptions,
 } from "../../../../core/replica/types.ts";
-import { SUPPORTED_LEVEL } from "../../../../core/cluster/features/feature_levels.ts";
 import { isCold } from "../../../../core/cold_read.ts";
 import type { PackOptions } from "../../../../core/replica/packs/types.ts";
 import { SYNC_COMPRESSION } from "../../../support/sync_compression.ts";
@@ -184,10 +183,7 @@ export class ReplicaWorld {
     node.disk.kill();
   }
 
-  /**
-   * Restarts a node without its sealed segments, as version 0.2.0 did on a full
-   * disk.
-   */
+  /** Restarts a node without its sealed segments, so that it lacks live records. */
   async dropOldSegments(id: string): Promise<void> {
     const { disk, replica } = this.node(id);
     const { commitIndex } = replica.status();
@@ -339,13 +335,6 @@ export class ReplicaWorld {
       ...(this.#options.scrub && { scrub: this.#options.scrub }),
       ...(this.#options.packs !== false && {
         packs: { ...PACK_OPTIONS, ...this.#options.packs },
-        featureGate: {
-          getMemberSupport: (id) => ({
-            supportedLevel: SUPPORTED_LEVEL,
-            isUp: this.nodes.get(id)?.instance !== undefined,
-          }),
-          onRaised: () => {},
-        },
       }),
       reserve: new Reserve({
         disk,

@@ -31,8 +31,6 @@ export class SimCluster implements GenerationStore {
   readonly topics = new Map<string, TopicInfo>();
   /** Further names that match the pattern of the consumers. They have no partitions. */
   matches: readonly string[] = [];
-  /** Whether the feature level allows shared topic lists. */
-  allowsSharedLists = false;
   /** Checks a change, and the generation that results from it. */
   checkStore?: (change: Generation, result: Generation) => void;
   readonly #world: World;
@@ -128,7 +126,7 @@ export class SimCluster implements GenerationStore {
       leaderTerm,
       store: this,
       findTopic: (name) => this.topics.get(name),
-      allowsSharedLists: () => this.allowsSharedLists,
+      allowsSharedLists: () => true,
       warn: () => this.#world.note("size_limit"),
       consumerTiming: () => ({
         sessionTimeoutMs: this.#world.options.sessionTimeoutMs,

@@ -247,15 +247,15 @@ Deno.test("nodes store the cluster ID once their full disks have space again", a
   assert.equal(findProblem(world), undefined);
 });
 
-Deno.test("members generate a cluster ID after the removal of an older founder that stored none", async () => {
+Deno.test("members generate a cluster ID after the removal of a founder that stored none", async () => {
   const world = new NodeWorld(
     { ...OPTIONS, machineCount: 3, bootstrapMode: "expect" },
     new Trace({ mode: "off" }),
   );
-  // An older founder does not store the creation time in the first entry.
+  // The first entry of this cluster has no creation time.
   const { bootstrap } = Replica.prototype;
-  Replica.prototype.bootstrap = function (members, level) {
-    return bootstrap.call(this, members, level);
+  Replica.prototype.bootstrap = function (members) {
+    return bootstrap.call(this, members);
   };
   const { adopt } = IdentityPart.prototype;
   IdentityPart.prototype.adopt = () => new Promise(() => {});

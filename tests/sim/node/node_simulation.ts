@@ -20,6 +20,7 @@ import {
   type NodeSimOptions,
 } from "./options.ts";
 import { RestoreDrill, startSoleNode } from "./restore_drill.ts";
+import { RollingUpgrade } from "./rolling_upgrade.ts";
 import { COMPACTION_LAG_MAX_MS } from "./workloads/topic_settings.ts";
 import { DATA_DIRECTORY, type SimNode } from "./sim_node.ts";
 import {
@@ -50,6 +51,8 @@ const FULL_DISK_PACKING_MAX_MS = 180_000;
 const STORE_RECOVERY_MS = 3_000;
 /** The time within which the nodes that were down are started. */
 const START_MS = 200;
+/** The time for which the workloads continue after an upgrade. */
+const AFTER_UPGRADE_MS = 2_000;
 /** This many events within `LIVELOCK_WINDOW_MS` are a burst. */
 const LIVELOCK_EVENT_COUNT = 20_000;
 const LIVELOCK_WINDOW_MS = 2_000;
@@ -114,6 +117,10 @@ async function run(world: NodeWorld, options: NodeSimOptions, trace: Trace) {
     options: options.storage,
     getDeletedValues: () => clients.model.deletedValues,
   });
+  const upgrade = options.hasUpgrade
+    ? new RollingUpgrade(world, options)
+    : undefined;
+  upgrade?.start();
   for (const actor of [nemesis, disks, clients, drill, operator]) actor.start();
   new ElectionOperator(
     world,
@@ -121,7 +128,12 @@ async function run(world: NodeWorld, options: NodeSimOptions, trace: Trace) {
   ).start();
   world.archive.startFaults();
   await runUntil(world, options.safetyMs);
+  if (upgrade !== undefined) {
+    await runUntilSolved(world, upgrade.durationMaxMs, () => upgrade.problem);
+    await runUntil(world, world.events.nowMs + AFTER_UPGRADE_MS);
+  }
   world.isSafetyPhase = false;
+  const faultsEndMs = Math.max(options.safetyMs, world.events.nowMs);
   if (liveNodes(world).some(({ replica }) => replica?.packStatus.throttledMs)) {
     world.countEvent("appends_throttled");
   }
@@ -130,7 +142,7 @@ async function run(world: NodeWorld, options: NodeSimOptions, trace: Trace) {
   const hasArchive = options.storage.mode === "archive";
   await runUntil(
     world,
-    options.safetyMs + (hasArchive ? STORE_RECOVERY_MS : START_MS),
+    faultsEndMs + (hasArchive ? STORE_RECOVERY_MS : START_MS),
   );
   const servingAfterMs = await runUntilSolved(
     world,

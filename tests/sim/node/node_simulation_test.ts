@@ -49,7 +49,6 @@ Deno.test("simulateNodes() keeps its invariants while workers exit and appends a
       const storage = {
         ...options.storage,
         archiveAtMs: 0,
-        upgradeAtMs: 0,
         localBytes: 1_000,
         worker,
       };

@@ -3,6 +3,7 @@
  * and observes them through their log messages, which it traces, counts and
  * checks.
  */
+import { isUnsupportedLevelError } from "../../../core/cluster/features/feature_state.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { LogFields } from "../../../net/telemetry/logger.ts";
 import type { EventQueue } from "../world/event_queue.ts";
@@ -64,6 +65,14 @@ const COUNTED_MESSAGES: ReadonlySet<string> = new Set([
   "membership change failed",
 ]);
 
+/** The events on which a rolling upgrade depends. */
+export interface UpgradeObserver {
+  /** Called when a node has become the leader. */
+  onElection(node: SimNode, term: number): void;
+  /** Called when an agent exits because it does not support the cluster's level. */
+  onTooOld(node: SimNode): void;
+}
+
 /** A simulated cluster of complete nodes. */
 export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
   /** The names of the machines that have left permanently. */
@@ -83,6 +92,8 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
    * can inject faults at critical moments.
    */
   onCriticalEvent: ((node: SimNode) => void) | undefined;
+  /** The observer of a rolling upgrade, if the run has one. */
+  upgrade: UpgradeObserver | undefined;
   readonly #coldReads: ColdReads;
   readonly #options: NodeSimOptions;
   readonly #wire: Wire;
@@ -173,10 +184,6 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
       syncMaxMs: this.#options.syncMaxMs,
       fsync: this.#options.fsync,
       start: (): StartOptions => this.#getStartOptions(node),
-      version: this.#options.olderNodes === "some" &&
-          name.charCodeAt(0) % 2 === 0
-        ? "older"
-        : "current",
       gossipKeyFile: this.#options.gossip === "encrypted"
         ? GOSSIP_KEY
         : undefined,
@@ -262,6 +269,9 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     if (isProglogError(cause, "corrupt") && explainsDamage(node, cause)) {
       return this.#wipeAndRestart(node);
     }
+    if (this.upgrade !== undefined && isUnsupportedLevelError(cause)) {
+      return this.check(() => this.upgrade?.onTooOld(node));
+    }
     this.addTrace(`${node.id} FAILED ${cause}`);
     this.reportViolation(cause);
   }
@@ -315,6 +325,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
         if (fields["role"] !== "leader") return;
         this.history.recordLeader(node.id, Number(fields["term"]));
         this.countEvent("election");
+        this.upgrade?.onElection(node, Number(fields["term"]));
         return this.onCriticalEvent?.(node);
       case "changing the members":
         this.#countChange(String(fields["reason"]));

@@ -173,11 +173,10 @@ export interface NodeSimOptions {
   readonly suspendEveryMs: number;
   /** Mean interval between records of several megabytes. */
   readonly largeRecordEveryMs: number;
-  /**
-   * Whether every second node simulates a version whose peer links do not
-   * report leaves and duplicate IDs.
-   */
-  readonly olderNodes: "none" | "some";
+  /** Whether the nodes start with the previous release, and are upgraded one by one. */
+  readonly hasUpgrade: boolean;
+  /** Whether the operator of an upgrade first rolls some nodes back. */
+  readonly hasRollback: boolean;
   /**
    * Mean interval between cloned disks. Only `drawCloneOptions` enables them.
    */
@@ -269,7 +268,8 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
     blackoutEveryMs: drawInterval(10_000),
     suspendEveryMs: drawInterval(Infinity, 8_000),
     largeRecordEveryMs: random.chance(0.03) ? 10_000 : Infinity,
-    olderNodes: random.pick(["none", "none", "some"]),
+    hasUpgrade: false,
+    hasRollback: random.pick([false, false, true]),
     fsync: random.chance(0.75) ? { kind: "always" } : random.pick<FsyncPolicy>([
       { kind: "never" },
       { kind: "interval", intervalMs: 200 },
@@ -297,6 +297,7 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
     ...(isRestored && { restoreAtMs: 0.6 * safetyMs }),
     ...(random.chance(0.3) && options.machineCount >= 3 && LIVENESS_MODE),
     ...(seed % DEPARTURE_PERIOD === DEPARTURE_PERIOD - 1 && DEPARTURE_MODE),
+    ...(hasUpgrade(seed) && drawUpgradeMode(seed)),
   };
 }
 
@@ -457,9 +458,57 @@ const DEPARTURE_MODE = {
   machineCount: 4,
   leaveEveryMs: 1_000,
   restoreAtMs: Infinity,
-  // An older node does not report that it leaves.
-  olderNodes: "none",
 } as const;
+
+/** The seed from which runs have an upgrade. Lower seeds kill other mutants. */
+export const UPGRADE_SEED_MIN = 20_000;
+/** One seed in this many has an upgrade. */
+export const UPGRADE_PERIOD = 10;
+
+function hasUpgrade(seed: number): boolean {
+  return seed >= UPGRADE_SEED_MIN && seed % UPGRADE_PERIOD === 0;
+}
+
+/** The workloads of every upgrade. */
+const UPGRADE_WORKLOADS: readonly WorkloadName[] = [
+  "producers",
+  "consumers",
+  "jobs",
+  "schedules",
+  "kafka_idempotent",
+  "kafka_group",
+  "transaction_operator",
+  "kafka_transactions",
+  "native_transactions",
+];
+
+/**
+ * Generates the options of a rolling upgrade. rolling_upgrade.ts injects all crashes and
+ * partitions, because its checker must know which nodes are in contact.
+ */
+function drawUpgradeMode(seed: number): Partial<NodeSimOptions> {
+  const random = new SeededRandom(seed ^ 0x09ade);
+  const extraWorkload = random.pick<WorkloadName>([
+    "direct",
+    "http_writer",
+    "kafka_consumer_protocol",
+    "share_group",
+    "topic_writer",
+  ]);
+  return {
+    ...NO_OTHER_FAULTS,
+    hasUpgrade: true,
+    workloads: [...UPGRADE_WORKLOADS, extraWorkload],
+    machineCount: random.pick([3, 3, 3, 4, 5]),
+    safetyMs: 11_000,
+    limits: [],
+    fsync: { kind: "always" },
+    restoreAtMs: Infinity,
+    largeRecordEveryMs: Infinity,
+    // Transfers let upgraded nodes lead before the raise.
+    transferEveryMs: random.pick([1_500, 4_000]),
+  };
+}
 
 /**
  * Generates options with cloned disks. Other faults are disabled, because they
@@ -498,7 +547,6 @@ export function drawTableOptions(seed: number): NodeSimOptions {
     machineCount: 3,
     safetyMs: 20_000,
     fsync: { kind: "always" },
-    olderNodes: "none",
     largeRecordEveryMs: Infinity,
     crashEveryMs: 6_000,
     partitionEveryMs: 8_000,

@@ -16,7 +16,6 @@ export const NO_FAULTS = {
   syncMaxMs: 1,
   fsync: { kind: "always" },
   clockSkew: 0,
-  olderNodes: "none",
 } as const;
 
 /** The duration of a sync on a hung disk. */

@@ -39,12 +39,6 @@ interface Route {
   isDown: boolean;
 }
 
-/**
- * The protocol version of a node. "older" does not send or handle notices of
- * leaves and duplicate IDs.
- */
-export type Version = "older" | "current";
-
 /** An implementation of `Links` on a simulated `Wire`. */
 export class SimLinks implements Links {
   readonly #options: PeerLinksOptions;
@@ -56,7 +50,8 @@ export class SimLinks implements Links {
   readonly #routes = new Map<string, Route>();
   /** The address in each peer's latest hello, by node ID. */
   readonly #lastAddresses = new Map<string, string>();
-  readonly #version: Version;
+  /** The reason for each node whose messages are rejected, by node ID. */
+  #rejected: ReadonlyMap<string, string> = new Map();
   #isStopped = false;
 
   constructor(
@@ -64,7 +59,6 @@ export class SimLinks implements Links {
     environment: {
       readonly wire: Wire;
       readonly instance: ProcessInstance;
-      readonly version: Version;
       readonly onRejected: (reason: string) => void;
     },
   ) {
@@ -72,7 +66,6 @@ export class SimLinks implements Links {
     this.#wire = environment.wire;
     this.#instance = environment.instance;
     this.#onRejected = environment.onRejected;
-    this.#version = environment.version;
     environment.wire.serveLinks(environment.instance, this);
   }
 
@@ -92,12 +85,8 @@ export class SimLinks implements Links {
       : undefined;
   }
 
-  /**
-   * Throws if any peer is rejected, since all simulated nodes support the same
-   * feature level.
-   */
   setRejected(reasons: ReadonlyMap<string, string>): void {
-    for (const reason of reasons.values()) throw new Error(reason);
+    this.#rejected = reasons;
   }
 
   setPeers(peers: ReadonlyMap<string, readonly string[]>): void {
@@ -125,7 +114,6 @@ export class SimLinks implements Links {
   }
 
   leave(): void {
-    if (this.#version === "older") return;
     const { processId: start, id } = this.#options.self;
     for (const { current, isDown } of this.#routes.values()) {
       if (isDown) continue;
@@ -211,7 +199,8 @@ export class SimLinks implements Links {
     if (this.#isStopped) return;
     const { self, onForeignCluster: onForeignCluster, onMessage } =
       this.#options;
-    const rejection = validateHello(hello, self);
+    const rejection = validateHello(hello, self) ??
+      this.#rejected.get(hello.from);
     if (rejection !== undefined) {
       if (isFromForeignCluster(hello, self)) onForeignCluster?.(hello);
       this.#wire.message(
@@ -237,7 +226,7 @@ export class SimLinks implements Links {
 
   #recordLeave(from: string, start: string): void {
     const known = this.#senders.get(from);
-    if (known?.start !== start || this.#version === "older") return;
+    if (known?.start !== start) return;
     const leftAtMs = this.#options.clock.monotonicMs();
     this.#senders.set(from, { ...known, leftAtMs });
   }
@@ -262,10 +251,10 @@ export class SimLinks implements Links {
   /** Notifies the process that first used the node ID of the duplicate. */
   #notifyOriginal({ from, address }: Hello): void {
     const instance = this.#senders.get(from)?.instance;
-    if (instance === undefined || this.#version === "older") return;
+    if (instance === undefined) return;
     const reason = describeDuplicate(from, address);
     this.#wire.message(this.#instance, instance.address, (links) => {
-      if (links.#instance !== instance || links.#version === "older") return;
+      if (links.#instance !== instance) return;
       links.#options.onDuplicateId?.(reason);
     });
   }

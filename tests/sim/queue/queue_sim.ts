@@ -10,7 +10,6 @@
  * jobs in the store, and a liveness phase in which all jobs must end.
  */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { storeName } from "../../../core/cluster/logs/ledger_names.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
 import { encodePauseCommand } from "../../../core/cluster/queues/queue_pauses.ts";
@@ -36,11 +35,8 @@ import { SimWorker } from "./sim_worker.ts";
 
 const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
 const WORKERS = 4;
-/** One in this many seeds begins at a feature level that has no stores. */
-const PINNED_SEED_PERIOD = 4;
 /** The last digits of the seeds in which new jobs race with stored ones that become due. */
 const RACING_SEED_DIGITS = [3, 4, 6, 8, 9];
-const LEVEL_WITHOUT_STORE = FEATURES.jobStores.level - 1;
 const LONG_LEASE_MS = 12_000;
 /** The lengths of long waits and of the steps of the wall clock. */
 const WAIT_HOURS = [1, 1, 2, 3, 8, 24, 7 * 24, 21 * 24];
@@ -65,7 +61,6 @@ export async function runQueueSeed(seed, { hasReader = true } = {}) {
   const sim = new QueueSim(log, time, new SeededRandom(seed));
   try {
     await sim.run({
-      isPinned: seed % PINNED_SEED_PERIOD === 0,
       isRacing: RACING_SEED_DIGITS.includes(seed % 10),
       hasReader,
     });
@@ -152,25 +147,18 @@ export class QueueSim {
     return this.#log.sections.queues.get(QUEUE);
   }
 
-  /** Runs all phases and checks the result. With `isPinned`, the faults precede the store. */
-  async run({ isPinned, isRacing, hasReader }) {
+  /** Runs all phases and checks the result. */
+  async run({ isRacing, hasReader }) {
     await this.#addJobs(100);
     const bytes = encodeQueueCommand({
       ...{ kind: "open", ...QUEUE, offset: 0, createdBy: "", retryMs: 50 },
       ...{ attemptsMax: ATTEMPTS_MAX, isByKey: this.#isByKey },
     });
     await this.#execute({ section: QUEUES, bytes });
-    const { featureGate } = this.#log;
-    // Below this level, nothing distinguishes a canceled job from one that is done.
-    if (hasReader) {
-      await this.time.settled(featureGate.require(FEATURES.ledgers));
-    }
-    if (isPinned) await this.time.settled(featureGate.pin(LEVEL_WITHOUT_STORE));
     for (let n = 0; n < WORKERS; n++) this.#addWorker();
     const reader = new SimReader(this, this.#model);
     if (hasReader) reader.run().catch((error) => this.#violation ??= error);
     await this.#injectFaults({ isRacing });
-    if (isPinned) await this.time.settled(featureGate.unpin());
     await this.#checkIdleQueue();
     reader.stop();
     await this.#finishJobs();
@@ -509,8 +497,7 @@ export class QueueSim {
     // A run from before a retry must have no effect.
     const isCurrent = generation === this.#model.jobs[offset].generation;
     if (isCurrent) this.#model.request(offset, result.outcome);
-    const { level } = this.#log.sections.features;
-    return { ...result, outlivesJob: level > LEVEL_WITHOUT_STORE };
+    return result;
   }
 
   #drawResult() {

@@ -206,9 +206,7 @@ class Round {
       const value = decoder.decode(answer.record.value);
       check(value === formatValue(job), `has the value ${value}`);
     }
-    // Below feature level 15, a success deletes the failures that have no stack.
-    const attemptsMin = before.confirmedFailures
-      .filter(({ outlivesJob }) => outlivesJob || state !== "done").length;
+    const attemptsMin = before.confirmedFailures.length;
     check(
       answer.attempts >= attemptsMin,
       `has only ${answer.attempts} attempts`,

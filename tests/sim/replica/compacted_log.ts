@@ -10,7 +10,6 @@
  */
 import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import {
   encodeRecords,
@@ -128,7 +127,6 @@ export class CompactedLog {
   }
 
   async #create(replica: Replica): Promise<void> {
-    await replica.featureGate.require(FEATURES.packs);
     const labels = new Map([
       [COMPACTION_LABELS.mode, "on"],
       [COMPACTION_LABELS.tombstoneAgeMs, String(this.#tombstoneAgeMs)],
@@ -211,14 +209,17 @@ export class CompactedLog {
     const end = log.stableOffset;
     const newest = new Map<string, number>();
     let count = 0;
-    await scanLog({ disk, log, mayHaveGaps: true }, {
-      isAbandoned,
-      onRecord: (record) => {
-        this.#recordRead(record, node);
-        newest.set(record.key, record.offset);
-        count += 1;
+    await scanLog(
+      { disk, log, mayHaveGaps: true },
+      {
+        isAbandoned,
+        onRecord: (record) => {
+          this.#recordRead(record, node);
+          newest.set(record.key, record.offset);
+          count += 1;
+        },
       },
-    });
+    );
     if (isAbandoned() || replica?.packStatus.manifestName !== manifestName) {
       return false;
     }

@@ -1,6 +1,6 @@
 /**
- * The fault in which one node has dropped segments on its own, as versions up
- * to 0.2.0 did, and therefore lacks live records. No other node may delete
+ * The fault in which one node has dropped segments on its own, and therefore
+ * lacks live records. No other node may delete
  * those records, and the node must recover them.
  */
 import { deleteLocally } from "../../support/local_deletion.ts";

@@ -150,10 +150,6 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
       this.localFaults.dataLoss === "damaged_tail";
   }
 
-  get isUpgraded(): boolean {
-    return this.events.nowMs >= this.#storage.upgradeAtMs;
-  }
-
   getPackOptions(
     machine: Machine,
     { disk }: ReplicaNode,
@@ -365,10 +361,10 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
         id,
         this.#options,
         (to, bytes) =>
-          this.network.send({ from: id, to }, {
-            bytes,
-            sentAtMs: this.events.nowMs,
-          }),
+          this.network.send(
+            { from: id, to },
+            { bytes, sentAtMs: this.events.nowMs },
+          ),
       ),
       boot: (machine) => {
         this.#coldReads.attach(node.disk, machine);

@@ -9,10 +9,6 @@ import { decodeState } from "../../../core/cluster/applied_state.ts";
 import type { SectionOptions } from "../../../core/cluster/sections.ts";
 import { Reserve } from "../../../core/disk/reserve.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import {
-  FEATURES,
-  SUPPORTED_LEVEL,
-} from "../../../core/cluster/features/feature_levels.ts";
 import type { PackOptions } from "../../../core/replica/packs/types.ts";
 import { decodeMessage, encodeMessage } from "../../../core/raft/codec.ts";
 import type { Message, Outgoing } from "../../../core/raft/messages.ts";
@@ -102,8 +98,6 @@ export interface NodeObserver {
   onPackDamage(node: ReplicaNode, cause: unknown): void;
   /** Called when a replica has saved entries before discarding them. */
   onEntriesSaved(node: ReplicaNode): void;
-  /** Whether all nodes report that they support packs. */
-  readonly isUpgraded: boolean;
   /** The interval at which the leaders of new processes check who owns the archive. */
   readonly ownerCheckIntervalMs: number;
   /** Returns the options for the packs of the process on `machine`. */
@@ -428,15 +422,6 @@ export class ReplicaNode {
       packs: {
         ...packs,
         getClusterId: () => this.clusterId,
-      },
-      featureGate: {
-        getMemberSupport: () => ({
-          supportedLevel: this.watcher.isUpgraded
-            ? SUPPORTED_LEVEL
-            : FEATURES.packs.level - 1,
-          isUp: true,
-        }),
-        onRaised: () => this.watcher.countEvent("level_raised"),
       },
       ...this.sectionOptions,
       reserve: new Reserve({

@@ -46,7 +46,6 @@ export interface Runner {
 
 /** A copy of a `ReplicaCluster`. */
 export class Twin implements NodeObserver {
-  readonly isUpgraded = true;
   readonly #cluster: ReplicaCluster;
   readonly #options: TwinOptions;
   readonly #safetyMs: number;
@@ -427,18 +426,21 @@ export class Twin implements NodeObserver {
       fail(`Twin: ${name} starts at offset ${lowestOffset}`);
     }
     let count = 0;
-    await scanLog({ disk, log: replica! }, {
-      onRecord: (record) => {
-        count += 1;
-        if (record.offset < this.#inheritedEnd) {
-          this.#cluster.history.recordRead(record, name);
-        }
-        const expected = this.#values.get(record.offset) ?? record.value;
-        if (record.value !== expected) {
-          fail(`Twin: ${name} has ${record.value} in place of ${expected}`);
-        }
+    await scanLog(
+      { disk, log: replica! },
+      {
+        onRecord: (record) => {
+          count += 1;
+          if (record.offset < this.#inheritedEnd) {
+            this.#cluster.history.recordRead(record, name);
+          }
+          const expected = this.#values.get(record.offset) ?? record.value;
+          if (record.value !== expected) {
+            fail(`Twin: ${name} has ${record.value} in place of ${expected}`);
+          }
+        },
       },
-    });
+    );
     if (count !== end - lowestOffset) fail(`Twin: ${name} lacks records`);
   }
 

@@ -16,7 +16,7 @@ import { SeededRandom } from "./random.ts";
  * - "unsynced_on_all": all nodes lose power at once.
  * - "damaged_tail": the last entries of one node are damaged while it is down.
  * - "older_copy": a disk is replaced with an older copy of itself.
- * - "deleted_locally": one node drops old segments, as version 0.2.0 did.
+ * - "deleted_locally": one node drops old segments on its own.
  */
 export type DataLoss =
   | "none"

@@ -24,8 +24,6 @@ export interface StorageOptions {
   /** The size of a node's segments above which the oldest are packed, or undefined for the default. */
   readonly localBytes: number | undefined;
   readonly cacheBytes: number;
-  /** The time until which the members report that they do not support packs. */
-  readonly upgradeAtMs: number;
   /** The time within which deleted records must leave all disks. */
   readonly eraseWithinMs: number;
   /** Mean interval between the operator's requests for an erasure. */
@@ -85,23 +83,22 @@ export function drawStorage(seed: number, mode?: StorageMode): StorageOptions {
   const packBytes = random.pick([3, 8]) * blockBytes;
   const archiveAtMs = random.pick([0, 0, 1_000, 2_500]);
   const worker = drawWorker(new SeededRandom(seed ^ 0x3072));
+  const limits = {
+    blockBytes,
+    packBytes,
+    dedicatedBytes: random.pick([packBytes / 4, packBytes]),
+    sortBytes: random.pick([1_000, 20_000]),
+    jobBytes: random.pick([4_000, 100_000]),
+    chunkBytes: random.pick([1_000, 8_000]),
+    partBytes: laterRandom.pick([40, 40, 150, 64_000]),
+    // The workloads have about a dozen keys, and 130 bytes hold four.
+    keyBytes: laterRandom.pick([130, 130, 900, 20_000]),
+  };
   const options: StorageOptions = {
     mode: mode ?? drawnMode,
-    limits: {
-      blockBytes,
-      packBytes,
-      dedicatedBytes: random.pick([packBytes / 4, packBytes]),
-      sortBytes: random.pick([1_000, 20_000]),
-      jobBytes: random.pick([4_000, 100_000]),
-      chunkBytes: random.pick([1_000, 8_000]),
-      partBytes: laterRandom.pick([40, 40, 150, 64_000]),
-      // The workloads have about a dozen keys, and 130 bytes hold four.
-      keyBytes: laterRandom.pick([130, 130, 900, 20_000]),
-      batchBytes: laterRandom.pick([0, 0, 1_000]),
-    },
     localBytes: random.pick([1_000, 4_000, 16_000, 1_000_000]),
     cacheBytes: random.pick([4_000, 64_000]),
-    upgradeAtMs: random.pick([0, 0, 0, 1_500]),
+    limits: { ...limits, batchBytes: random.pick([0, 0, 1_000]) },
     eraseWithinMs: random.pick([Infinity, Infinity, 3_000]),
     eraseEveryMs: random.pick([Infinity, Infinity, 1_500, 500]),
     keyedWriteEveryMs: random.pick([Infinity, 30]),

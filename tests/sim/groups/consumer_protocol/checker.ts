@@ -92,9 +92,9 @@ export class Checker {
     );
   }
 
-  /** Checks that a change can be stored, and shares lists only if the level allows it. */
+  /** Checks that a change can be stored, and notes whether it shares lists. */
   checkStore(change: Generation, result: Generation): void {
-    const { cluster, world } = this.#environment;
+    const { world } = this.#environment;
     const bytes = change.members.reduce(
       (sum, { metadata, assignment }) =>
         sum + metadata.length + assignment.length,
@@ -109,12 +109,7 @@ export class Checker {
       findSubscribedTopics([member])?.size === 0 &&
       decodeMembers([member]).length === 0
     );
-    if (!omitsTopics) return;
-    assert.ok(
-      cluster.allowsSharedLists,
-      "A member is stored without its topics",
-    );
-    world.note("lists_shared");
+    if (omitsTopics) world.note("lists_shared");
   }
 
   /** Checks that a delayed commit of a partition's previous owner is rejected. */

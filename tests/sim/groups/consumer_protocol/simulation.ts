@@ -149,22 +149,23 @@ class Simulation implements Environment {
       if (events.nowMs > FAULT_PERIOD_MS) break;
       const slot = random.below(options.consumerCount);
       if (this.#running(slot) === undefined) this.#start(slot);
-      else {this.#inject(
+      else {
+        this.#inject(
           random.pick(options.isStrict ? STRICT_FAULTS : FAULTS),
           slot,
-        );}
+        );
+      }
     }
     this.world.hasFaults = false;
     this.cluster.matches = this.cluster.matches.slice(0, 1);
   }
 
-  /** Changes the matches of the pattern, and sometimes raises the feature level. */
+  /** Changes the matches of the pattern. */
   #changeMatches(): void {
     const { cluster, world: { random, note } } = this;
     const count = random.pick([1, 2, 30, 60, MATCHES.length]);
     if (count > cluster.matches.length) note("matches_grown", () => `${count}`);
     cluster.matches = MATCHES.slice(0, count);
-    cluster.allowsSharedLists ||= random.chance(0.3);
   }
 
   #inject(fault: string, slot: number): void {

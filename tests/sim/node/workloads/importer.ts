@@ -58,8 +58,6 @@ export class Importer implements Workload {
       return await this.#fetch(start);
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      // Exemption: an older or absent member keeps the feature level down.
-      if (`${error.details["kind"]}`.startsWith("feature_")) return true;
       // An earlier request may still take effect, and retention may pass a reader.
       if (error.code !== "conflict" && error.code !== "offset_out_of_range") {
         this.#machine.checkFailure("import", nowMs, error);
@@ -80,15 +78,14 @@ export class Importer implements Workload {
     this.#isCreated = true;
   }
 
-  /** Checks that the label follows the imports. It stays at 0 below feature level 15. */
+  /** Checks that the label follows the imports. */
   async #checkLabel(): Promise<void> {
     const { client, world } = this.#machine;
     const label = (await client.logs.describe(TOPIC)).labels[KAFKA_COPY_LABEL];
-    if (label === `source ${this.#sourceEnd}`) {
-      world.countEvent("import_tracked");
-    } else if (label !== "source 0") {
+    if (label !== `source ${this.#sourceEnd}`) {
       fail(`Import: the label is "${label}" at offset ${this.#sourceEnd}`);
     }
+    world.countEvent("import_tracked");
   }
 
   #extendSource(): void {

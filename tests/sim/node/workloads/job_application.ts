@@ -45,8 +45,6 @@ export class JobApplication {
       await this.#inspect(this.#pickJob());
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      // Exemption: an older or absent member keeps the feature level down.
-      if (`${error.details["kind"]}`.startsWith("feature_")) return true;
       this.#machine.checkFailure("jobs", nowMs, error);
     }
     return false;

@@ -53,8 +53,7 @@ export class RecreatedTopic implements Workload {
     );
     await this.#ask(PRODUCE, { records: encodeKafkaBatch(values) });
     if (this.#epoch < 0 || !await this.#fetch()) {
-      // Without an epoch, which needs a feature level, nothing is promised.
-      if (await this.#validate() === -1) return true;
+      await this.#validate();
       if (this.#epoch >= 0) await this.#fetch();
     }
     return this.#received.has(values.at(-1)!);
@@ -116,19 +115,19 @@ export class RecreatedTopic implements Workload {
   }
 
   /** Truncates the position if there is a newer epoch. Returns the topic's epoch. */
-  async #validate(): Promise<number | undefined> {
+  async #validate(): Promise<void> {
     const epoch = (await this.#ask(METADATA, {}))?.leaderEpoch;
-    if (epoch === undefined || epoch <= this.#epoch) return epoch;
+    if (epoch === undefined || epoch <= this.#epoch) return;
     const end = await this.#ask(OFFSET_FOR_LEADER_EPOCH, {
       currentLeaderEpoch: epoch,
       leaderEpoch: this.#epoch,
     });
-    if (end === undefined) return epoch;
+    if (end === undefined) return;
     if (end.endOffset >= 0 && end.endOffset < this.#offset) {
       this.#context.machine.world.countEvent("kafka_position_truncated");
       this.#offset = end.endOffset;
     }
-    return this.#epoch = epoch;
+    this.#epoch = epoch;
   }
 
   /** Sends a request about the partition. Resolves to undefined after an error. */

@@ -48,8 +48,6 @@ export class ReminderApplication {
       await settleAll(this.#pickReminders().map((it) => this.#visit(it)));
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      // Exemption: an older or absent member keeps the feature level down.
-      if (`${error.details["kind"]}`.startsWith("feature_")) return true;
       this.#machine.checkFailure("reminders", nowMs, error);
     }
     return false;

@@ -58,8 +58,6 @@ export class ScheduleClients implements Workload {
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (this.#isChecked && error.code === "not_found") return true;
-      // Exemption: an older or absent member keeps the feature level down.
-      if (`${error.details["kind"]}`.startsWith("feature_")) return true;
       machine.addTrace(`${this.name} failed: ${error.message}`);
       return false;
     }

@@ -51,8 +51,6 @@ export class ShareMember {
         await this.#isFinished();
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      // Exemption: an older or absent member keeps the feature level down.
-      if (`${error.details["kind"]}`.startsWith("feature_")) return true;
       this.#machine.checkFailure("share_group", nowMs, error);
       return false;
     }

@@ -85,11 +85,6 @@ export class AccessOperator implements Workload {
     } catch (error) {
       if (!isProglogError(error)) throw error;
       this.#machine.addTrace(`cannot change access: ${error.message}`);
-      // The first change raises the feature level, which needs every member.
-      if (error.details["kind"] === "feature_unconfirmed") {
-        return expectRevision === 0 &&
-          world.outsiders.size + world.departed.size > 0;
-      }
       if (TRANSIENT_CODES.includes(error.code)) return false;
       if (error.code !== "conflict" || !isRepeated) throw error;
     }
@@ -142,14 +137,12 @@ export class AccessOperator implements Workload {
       login: { subject, token: origin },
       request: { session },
     });
-    // While the feature level cannot rise, a logout is stored among the rules.
     const { revision } = await this.#machine.client.access.listPage({
       limit: 1,
     });
-    if (revision > this.#storedRevision + 1) {
+    if (revision > this.#storedRevision) {
       fail(`Access: a logout has raised the revision to ${revision}`);
     }
-    this.#storedRevision = revision;
     this.#machine.world.countEvent("access_logged_out");
     return result;
   }
@@ -225,7 +218,6 @@ export class AccessOperator implements Workload {
         effect: "allow",
       }),
       toggleMember(rules, SUBJECTS[0]),
-      // This raises the feature level, so that no later change needs every member.
       toggleGrantsOnly(rules),
     ];
   }
@@ -312,10 +304,10 @@ function deleteUser(rules: Rules, subject: string): AccessChange {
 function recreateRole(rules: Rules): AccessChange[] {
   rules.members = [];
   rules.grants = rules.grants.filter(({ holder }) => holder !== ROLE);
-  return [{ operation: "remove", entry: ROLE_ENTRY }, {
-    operation: "create",
-    entry: ROLE_ENTRY,
-  }];
+  return [
+    { operation: "remove", entry: ROLE_ENTRY },
+    { operation: "create", entry: ROLE_ENTRY },
+  ];
 }
 
 function toggleMember({ members }: Rules, subject: string): AccessChange {

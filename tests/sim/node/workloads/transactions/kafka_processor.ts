@@ -2,7 +2,6 @@
  * A Kafka application with a transactional ID. It commits the offsets of two consumer
  * groups together with its output, and it aborts, stalls and restarts at random.
  */
-import { FEATURES } from "../../../../../core/cluster/features/feature_levels.ts";
 import { KAFKA_ERROR } from "../../../../../net/protocol/kafka/error_codes.ts";
 import { OFFSET_FETCH } from "../../../../../net/protocol/kafka/messages/offsets.ts";
 import { fail } from "../../../world/fail.ts";
@@ -38,8 +37,6 @@ interface OpenTransaction {
   readonly producer: TransactionalProducer;
   readonly transaction: Transaction;
   readonly logs: readonly LogModel[];
-  /** Whether the feature level lets the producer keep its epoch after a timeout. */
-  readonly mayResume: boolean;
 }
 
 /** The workload of one transactional ID. Each step runs one transaction. */
@@ -121,9 +118,6 @@ export class KafkaProcessor implements Workload {
     const states = [...machine.world.nodes.values()].flatMap(({ replica }) =>
       replica?.sections ?? []
     );
-    const mayResume = states.some(({ features }) =>
-      features.level >= FEATURES.idleTransactionalIds.level
-    );
     if (
       states.some((state) => state.transactions.compacted.get(this.#group.name))
     ) {
@@ -153,12 +147,12 @@ export class KafkaProcessor implements Workload {
     }
     machine.run(async () => void await deliverDelayed());
     await this.#resumeZombie();
-    return isOpen ? { producer, transaction, logs, mayResume } : undefined;
+    return isOpen ? { producer, transaction, logs } : undefined;
   }
 
   /** Ends a transaction, and reports whether the producer can keep its epoch. */
   async #end(open: OpenTransaction): Promise<boolean> {
-    const { producer, transaction, logs, mayResume } = open;
+    const { producer, transaction, logs } = open;
     const { machine } = this.#context;
     const { random, world } = machine;
     await machine.pause(random.pick([50, 800]));
@@ -168,7 +162,7 @@ export class KafkaProcessor implements Workload {
       case "commit":
         return await producer.end("commit");
       case "abort":
-        return await producer.end("abort") && mayResume;
+        return await producer.end("abort");
       case "pipelined_commit":
         return await producer.produceAndCommit(
           logs.map((log) => this.#beginBatch(transaction, log)),
@@ -183,7 +177,7 @@ export class KafkaProcessor implements Workload {
         if (await producer.end("commit")) return true;
         world.countEvent("transaction_expired");
         return transaction.outcome === "aborted" && random.chance(0.7) &&
-          await producer.end("abort") && mayResume;
+          await producer.end("abort");
       case "restart":
         this.#zombie = open;
         this.#producer = undefined;

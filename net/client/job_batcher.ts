@@ -7,15 +7,13 @@ import {
   throwNotDone,
   withOutcome,
 } from "../../core/errors.ts";
-import {
-  hasJobOptions,
-  selectTransactMethod,
-} from "../../core/cluster/atomic_writes/methods.ts";
 import { ATOMIC_WRITE_PARTS_MAX } from "../../core/limits.ts";
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
-import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
-import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
+import {
+  selectTransactMethod,
+  TRANSACT_CODEC,
+} from "../rpc/transact_messages.ts";
 import type { TransactNewJob } from "../rpc/types.ts";
 import {
   type CallInput,
@@ -35,8 +33,8 @@ const REQUEST_SIZE_MAX: CallSize = {
 /** Consecutive jobs of one call that fit into a request. */
 interface Batch extends CallInput {
   readonly jobs: TransactNewJob[];
-  /** A plain job must not fail with one that needs a newer agent or another permission. */
-  readonly kind: "plain" | "with_options" | "replacing";
+  /** A plain job must not fail with one that needs another permission. */
+  readonly kind: "plain" | "replacing";
   count: number;
   sizeBytes: number;
 }
@@ -142,7 +140,7 @@ export class JobBatcher {
     };
     const response = await sendIdempotent(
       this.#deps,
-      methodPath(Transactions.method[selectTransactMethod(request)]),
+      methodPath(selectTransactMethod(request)),
       TRANSACT_CODEC.encodeRequest(request),
       startedMs,
     );
@@ -173,7 +171,7 @@ function createWaiter(
 /** Splits jobs into the fewest consecutive batches that each fit into a request. */
 function splitIntoBatches(jobs: readonly TransactNewJob[]): Batch[] {
   const batches: Batch[] = [];
-  const kind = selectKind(jobs);
+  const kind = jobs.some(({ replace }) => replace) ? "replacing" : "plain";
   for (const job of jobs) {
     const last = batches.at(-1);
     const sizeBytes = job.records.length;
@@ -194,9 +192,4 @@ function splitIntoBatches(jobs: readonly TransactNewJob[]): Batch[] {
     }
   }
   return batches;
-}
-
-function selectKind(jobs: readonly TransactNewJob[]): Batch["kind"] {
-  if (jobs.some(({ replace }) => replace)) return "replacing";
-  return jobs.some(hasJobOptions) ? "with_options" : "plain";
 }

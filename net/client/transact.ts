@@ -1,6 +1,5 @@
 /** Validates and sends transactions. Each is one idempotent request. */
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
-import { selectTransactMethod } from "../../core/cluster/atomic_writes/methods.ts";
 import type { Clock, Random } from "../../core/env.ts";
 import {
   type Bytes,
@@ -22,9 +21,11 @@ import {
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { encodeRecords } from "../../core/log/record/record.ts";
-import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
-import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
+import {
+  selectTransactMethod,
+  TRANSACT_CODEC,
+} from "../rpc/transact_messages.ts";
 import type {
   TransactAppend,
   TransactNewJob,
@@ -316,7 +317,7 @@ export async function transact(
       {
         sendRepeatable: (...args) => retry(() => deps.sendRepeatable(...args)),
       },
-      methodPath(Transactions.method[selectTransactMethod(request)]),
+      methodPath(selectTransactMethod(request)),
       TRANSACT_CODEC.encodeRequest({ ...request, ...sequencer }),
       startedMs,
     )
@@ -340,22 +341,11 @@ export async function transact(
  */
 export function listAdded(
   appends: readonly Pick<TransactAppend, "newJobs">[],
-  { duplicate, existingIds, skippedJobs }: TransactResponse,
+  { skippedJobs }: TransactResponse,
 ): boolean[] {
-  if (skippedJobs !== undefined) {
-    const skipped = new Set(skippedJobs);
-    return appends.flatMap(({ newJobs = [] }) => newJobs)
-      .map((_, position) => !skipped.has(position));
-  }
-  // Agents before 0.9.0 report only IDs.
-  return appends.flatMap(({ newJobs = [] }) => {
-    const taken = new Set(existingIds);
-    return newJobs.map(({ id, replace = false }) => {
-      const isAdded = !duplicate && (replace || !taken.has(id));
-      taken.add(id);
-      return isAdded;
-    });
-  });
+  const skipped = new Set(skippedJobs);
+  return appends.flatMap(({ newJobs = [] }) => newJobs)
+    .map((_, position) => !skipped.has(position));
 }
 
 /**

@@ -1,5 +1,4 @@
 /** Plans and records which jobs the reset of a queue drops. It discards the queue's store. */
-import { FEATURES } from "../../core/cluster/features/feature_levels.ts";
 import { isInternalCursor } from "../../core/cluster/queues/dead_letter_log.ts";
 import type { QueueState } from "../../core/cluster/queues/queues.ts";
 import { countStoredJobs } from "../../core/cluster/queues/store_state.ts";
@@ -46,15 +45,13 @@ export async function planDroppedJobs(
   );
 }
 
-/** Records which jobs of a queue have ended before a reset, if the feature level allows it. */
+/** Records which jobs of a queue have ended before a reset. */
 export async function keepHistory(
   raftGroup: RaftGroup,
   call: Call,
   move: QueueMove,
 ): Promise<void> {
-  const hasStores =
-    raftGroup.replica.features.level >= FEATURES.jobStores.level;
-  if (!hasStores || isInternalCursor(move.queue)) return;
+  if (isInternalCursor(move.queue)) return;
   const listStoredJobs = () => listStoredJobsBelow(raftGroup, call, move);
   await recordReset(raftGroup, { ...move, listStoredJobs }, call.signal);
 }

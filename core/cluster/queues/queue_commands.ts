@@ -179,23 +179,6 @@ export function outcomeBytesMax(outcome: Outcome): number {
   return 24 + ("reason" in outcome ? 3 * outcome.reason.length : 0);
 }
 
-/**
- * Reports whether an outcome requires the job history feature (feature level
- * 3).
- */
-export function requiresJobHistory(outcome: Outcome): boolean {
-  return outcome.kind === "deleted" ||
-    (outcome.kind === "retry" && outcome.reason !== "");
-}
-
-/**
- * Returns the closest equivalent of an outcome that version 0.2.0 can apply.
- */
-export function withoutJobHistory(outcome: Outcome): Outcome {
-  if (outcome.kind === "deleted") return { ...outcome, kind: "done" };
-  return outcome.kind === "retry" ? { ...outcome, reason: "" } : outcome;
-}
-
 /** Decodes a queue command. Throws `corrupt` if it is malformed. */
 export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
   return decode(COMMAND, bytes, "a queue command");

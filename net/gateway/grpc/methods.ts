@@ -198,23 +198,20 @@ function accessMethods(service: Service): MethodEntry[] {
 
 /** Returns the handlers of the service Transactions. */
 function transactionMethods(binder: Binder, service: Service): MethodEntry[] {
-  const { listTransactions, abortTransaction } = Transactions.method;
-  const bindWrite = (name: keyof Service["atomicWrites"]): MethodEntry => {
-    const method = Transactions.method[name];
-    const handle = unaryHandler(service, service.atomicWrites[name], {
-      method,
-      codec: TRANSACT_CODEC,
-    });
-    return [methodPath(method), { kind: "unary", handle }];
-  };
+  const { method } = Transactions;
+  const handle = unaryHandler(service, service.atomicWrites.transact, {
+    method: method.transact,
+    codec: TRANSACT_CODEC,
+  });
+  const transact = { kind: "unary", handle } as const;
   return [
-    bindWrite("transact"),
-    bindWrite("transactIf"),
-    bindWrite("transactJobs"),
-    bindWrite("transactJobsWithOptions"),
-    binder.unary(listTransactions, service.transactionAdmin.list),
-    binder.unary(abortTransaction, service.transactionAdmin.abort),
-    binder.unary(Transactions.method.relayProducer, service.transactions.relay),
+    [methodPath(method.transact), transact],
+    [methodPath(method.transactIf), transact],
+    [methodPath(method.transactJobs), transact],
+    [methodPath(method.transactJobsWithOptions), transact],
+    binder.unary(method.listTransactions, service.transactionAdmin.list),
+    binder.unary(method.abortTransaction, service.transactionAdmin.abort),
+    binder.unary(method.relayProducer, service.transactions.relay),
   ];
 }
 
@@ -290,8 +287,10 @@ function workerMethods(service: Service): MethodEntry[] {
         queues.work(
           call,
           decodeStream(messages, WORK_CODEC, RESULTS_BYTES_MAX),
-          toSink(sink, (response) =>
-            sink.send(WORK_CODEC.encodeResponse(response))),
+          toSink(
+            sink,
+            (response) => sink.send(WORK_CODEC.encodeResponse(response)),
+          ),
         ),
     }],
   ];

@@ -78,7 +78,7 @@ export async function restoreJobEntries(
   if (entries.some(needsJobStores)) {
     await raiseForRequest({ replica, call }, FEATURES.jobStores);
   }
-  await ledgers.create(ownerId, call);
+  await ledgers.create(ownerId);
   await ledgers.withLocks(entries, async () => {
     const missing: NewEntry[] = [];
     for (const entry of entries) {

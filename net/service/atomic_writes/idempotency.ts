@@ -1,7 +1,7 @@
 /**
  * Derives the two identities of a transaction: that of a producer's request, which
  * makes retries safe, and the idempotency key that the application has chosen. Both
- * are stored, so leaders of all versions must compute the same values.
+ * are stored, so the way in which they are computed is permanent.
  */
 import { createHash } from "node:crypto";
 import { crc32 } from "../../../core/bytes/crc32.ts";
@@ -105,7 +105,10 @@ export function toKeyEntry(
   return { ...toLedgerKey(key), value, ttlMs: key.ttlMs, stamp: "result" };
 }
 
-/** Returns the unexpired use of a locked key, from the replicated table or the ledger. */
+/**
+ * Returns the unexpired use of a locked key. New keys go to the ledger, but the replicated
+ * table of a data directory or a backup may hold keys too.
+ */
 export async function findKeyUse(
   { replica, ledgers, clock }: RaftGroup,
   call: Call,

@@ -6,7 +6,6 @@
  * token there, even if another job has replaced its own in the meantime. It then writes
  * nothing, and gets the same report as the first attempt.
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { TransactNewJob, TransactRequest } from "../../rpc/types.ts";
 import {
   findLiveJob,
@@ -14,7 +13,6 @@ import {
   type RegisteredJob,
 } from "../queues/outcomes/job_entries.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { listNewJobs } from "./new_jobs.ts";
 
 /** Maximum number of tokens in the entry of an ID. */
 const TOKENS_MAX = 8;
@@ -57,19 +55,12 @@ interface Claim {
   readonly candidates: Candidate[];
 }
 
-/** Reports whether a request cannot be applied without storing the origins of its jobs. */
-export function needsOrigins(request: TransactRequest): boolean {
-  return listNewJobs(request).some(({ replace, token }) => replace || token);
-}
-
 /** Selects the jobs that a request adds. The caller must have locked their keys. */
 export async function selectJobs(
   raftGroup: RaftGroup,
   request: TransactRequest,
   signal: AbortSignal,
 ): Promise<JobSelection> {
-  const storesOrigins = needsOrigins(request) ||
-    raftGroup.replica.features.level >= FEATURES.jobStores.level;
   const report = new ReportBuilder();
   const selected = new Set<TransactNewJob>();
   const origins = new Map<TransactNewJob, JobOrigin>();
@@ -86,7 +77,6 @@ export async function selectJobs(
     if (last === undefined || hasToken(known, last)) continue;
     selected.add(last.job);
     if (known !== undefined) replaced.push(known);
-    if (!storesOrigins) continue;
     origin = toOrigin(added, known, origin);
     if (origin !== undefined) origins.set(last.job, origin);
   }

@@ -6,7 +6,6 @@
  * 3. It scans the withheld records, and looks up the key among the readable ones.
  * 4. `AtomicWriter` queues the transaction only if the watch is still valid.
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -31,7 +30,6 @@ import {
 import type { Call } from "../types.ts";
 import { invalidTransactionError, mapParts } from "./errors.ts";
 import { waitForPublication } from "../records/publication.ts";
-import { raiseForRequest } from "../requests/level_raise.ts";
 
 /** The logs that the conditions of an append cover: those that `get` searches. */
 interface Scope {
@@ -96,8 +94,7 @@ export class KeyConditions {
   /** Returns the result for each append that has key conditions, by its position. */
   async evaluate(): Promise<Map<number, KeyEvaluation>> {
     const { appends } = this.#request;
-    const { replica } = this.#raftGroup;
-    const { atomicWriter } = replica;
+    const { atomicWriter } = this.#raftGroup.replica;
     const evaluations = new Map<number, KeyEvaluation>();
     const targets = mapParts(
       this.#request,
@@ -117,7 +114,6 @@ export class KeyConditions {
       ),
     );
     const logIds = [...new Set(targets.flatMap(({ logIds }) => logIds))];
-    await raiseForRequest({ replica, call: this.#call }, FEATURES.atomicWrites);
     await atomicWriter.flush(logIds);
     await waitForPublication(this.#raftGroup, logIds, this.#call);
     for (const { position, ...scope } of targets) {

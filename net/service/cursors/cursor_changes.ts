@@ -5,7 +5,6 @@ import {
   encodeCursorCommand,
 } from "../../../core/cluster/cursors/cursor_commands.ts";
 import type { CursorState } from "../../../core/cluster/cursors/cursors.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import {
   asOpenEnded,
   type Plan,
@@ -16,13 +15,12 @@ import {
   planCursorMove,
   toQueueMove,
 } from "../../../core/cluster/retention/plan_records.ts";
-import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import { countStoredJobs } from "../../../core/cluster/queues/store_state.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { Start } from "../../rpc/gen/log/v1/log_pb.ts";
 import type {
   CommitRequest as CommitMessage,
@@ -74,7 +72,6 @@ import {
   checkNotRestoring,
   requireRestoredOrRestorer,
 } from "../logs/restore_gate.ts";
-import { previewFeature, withFeature } from "../requests/level_raise.ts";
 import { CURSORS, QUEUES } from "../../../core/cluster/section_tags.ts";
 import {
   describeLog,
@@ -217,8 +214,7 @@ export async function resetCursor(
   const ref = cursorRef(openedLog, request.name);
   const reset = () =>
     changeCursor(raftGroup, { kind: "reset", ...ref, offset });
-  const { replica } = raftGroup;
-  const queue = replica.queues.get(cursor);
+  const queue = raftGroup.replica.queues.get(cursor);
   if (queue === undefined) {
     checkConfirmed(plan, request);
     if (!request.dryRun) await reset();
@@ -230,15 +226,10 @@ export async function resetCursor(
   const queuePlan = toQueuePlan(plan, move, dropped);
   const revived = await describeRevivedJobs(raftGroup, call, move);
   checkConfirmed(queuePlan, request);
-  const scope = { replica, call };
-  const resetQueue = async (): Promise<void> => {
+  if (!request.dryRun) {
     await keepHistory(raftGroup, call, move);
     await reset();
-  };
-  if (!skipsJobs(queue, offset)) {
-    if (!request.dryRun) await resetQueue();
-  } else if (request.dryRun) previewFeature(scope, FEATURES.jobStores);
-  else await withFeature(scope, FEATURES.jobStores, resetQueue);
+  }
   const remarks = [
     ...plan.remarks,
     ...revived,
@@ -275,11 +266,6 @@ function toQueuePlan(
   };
 }
 
-/** Reports whether a reset moves a queue past jobs of its main line. */
-function skipsJobs(queue: QueueState, toOffset: number): boolean {
-  return toOffset > queue.finished.floor && !isInternalCursor(queue);
-}
-
 /** Moves a cursor relative to its committed offset, which ends its lease. */
 export async function shiftCursor(
   raftGroup: RaftGroup,
@@ -296,14 +282,8 @@ export async function shiftCursor(
     destination: resolveShift(openedLog, { from, by: request.by }),
   });
   checkConfirmed(plan, request);
-  const scope = { replica: raftGroup.replica, call };
-  if (request.dryRun) previewFeature(scope, FEATURES.relativeResets);
-  else {
-    await withFeature(
-      scope,
-      FEATURES.relativeResets,
-      () => commitShift(raftGroup, cursor, { from, to: toOffset }),
-    );
+  if (!request.dryRun) {
+    await commitShift(raftGroup, cursor, { from, to: toOffset });
   }
   return { plan: planReport(plan, request) };
 }
@@ -314,7 +294,6 @@ export async function commitShift(
   cursor: CursorRef,
   { from, to }: { readonly from: number; readonly to: number },
 ): Promise<void> {
-  await raftGroup.replica.featureGate.require(FEATURES.relativeResets);
   // A member or a transaction may have arrived since the shift was planned.
   checkNoGroupMembers(raftGroup, cursor);
   checkNoPendingOffset(raftGroup, cursor);
@@ -434,20 +413,11 @@ async function executeAndNotify(
   { replica, consumers: { commits, leases, queues } }: RaftGroup,
   command: Exclude<CursorCommand, { kind: "commit" }>,
 ): Promise<void> {
-  const findQueue = () =>
-    command.kind === "reset" ? replica.queues.get(command) : undefined;
-  if (
-    command.kind === "reset" &&
-    replica.features.level < FEATURES.jobStores.level
-  ) {
-    const queue = findQueue();
-    if (queue && skipsJobs(queue, command.offset)) {
-      await tryEnableStores(replica);
-    }
-  }
   commits.flush();
   const bytes = encodeCursorCommand(command);
-  const queue = findQueue();
+  const queue = command.kind === "reset"
+    ? replica.queues.get(command)
+    : undefined;
   // A reset removes the cursor's work queue, so the next entry recreates it.
   await Promise.all([
     executeCommand(replica, { section: CURSORS, bytes }),
@@ -455,19 +425,6 @@ async function executeAndNotify(
   ]);
   leases.cursorChanged(command);
   queues.cursorChanged(command);
-}
-
-/**
- * Raises the feature level if possible. A new queue then records its start, and so can
- * distinguish the jobs that it has skipped from those that are done.
- */
-async function tryEnableStores(replica: GroupReplica): Promise<void> {
-  try {
-    await replica.featureGate.require(FEATURES.jobStores);
-  } catch (error) {
-    // The level cannot be raised while it is pinned or a member runs an older version.
-    if (!isProglogError(error)) throw error;
-  }
 }
 
 /** Throws `conflict` if a cursor is a work queue. */

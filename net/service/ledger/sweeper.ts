@@ -129,7 +129,7 @@ export class LedgerSweeper {
     const id = ledgers.findId(ownerId);
     if (id === undefined) return false;
     if (replica.logs.name(ownerId) === undefined) {
-      // The backup of an older client can select a ledger without its owner.
+      // A restored backup may have held a ledger without its owner.
       const bytes = encodeLogCommand({ kind: "delete", id });
       await executeCommand(replica, { section: LOGS, bytes });
       return false;

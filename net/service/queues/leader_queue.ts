@@ -109,6 +109,18 @@ export interface LeaderQueueOptions {
   readonly onEnd: () => void;
 }
 
+/** The dependencies that the parts of a queue share. */
+interface QueueContext extends LeaderQueueOptions {
+  readonly store: JobStore;
+  readonly dispatcher: JobDispatcher;
+  /** Aborted when the queue has ended. */
+  readonly signal: AbortSignal;
+  /** Reports whether a worker has used the queue under this leader. */
+  readonly hasHadWorker: () => boolean;
+  /** Ends the queue. */
+  readonly onFailure: (cause: unknown) => void;
+}
+
 /** A command of the queue, without the fields that identify the queue. */
 type OwnCommand =
   | RegistryCommand
@@ -141,101 +153,32 @@ export class LeaderQueue {
   #fenceError: ProglogError | undefined;
 
   constructor(options: LeaderQueueOptions) {
-    const { state, replica, waitForEarlierWrites } = options;
     this.#options = options;
-    this.#state = state;
-    this.store = new JobStore(replica, state, options.log);
-    const base = {
+    this.#state = options.state;
+    this.store = new JobStore(options.replica, options.state, options.log);
+    const context: QueueContext = {
       ...options,
       store: this.store,
       dispatcher: this.#dispatcher,
       signal: this.#ended.signal,
       hasHadWorker: () => this.#leases.hasHadWorker || this.transient.isUsed,
-      onFailure: (cause: unknown) => this.end(cause),
+      onFailure: (cause) => this.end(cause),
     };
-    const share = new JobShare(base);
+    const share = new JobShare(context);
     const resultWriter = new ResultWriter(options);
     this.#waiters = new JobWaiters(options.scheduler);
     this.#leases = this.#createLeases();
-    this.#registry = new WorkerRegistry({
-      ...base,
-      execute: (command) => this.#execute(command),
-      onChanged: () => this.#pump.run(),
-    });
+    this.#registry = this.#createRegistry(context);
     this.#takeover = this.#createTakeover();
-    this.superseded = new SupersededJobs({
-      ...base,
-      takeover: this.#takeover,
-      write: (outcomes) => this.#outcomeWriter.write(outcomes),
-      decide: (results) => this.applyOperatorResults(results),
-    });
-    this.#outcomeWriter = new OutcomeWriter({
-      ...base,
-      amend: (outcome) => this.superseded.amend(outcome),
-      hasEntries: (outcomes) => resultWriter.hasEntries(outcomes),
-      store: (outcomes) => resultWriter.store(outcomes),
-      commit: (outcomes) => this.#execute({ kind: "settle", outcomes }),
-      onCommitted: (outcomes) => this.#apply(outcomes),
-    });
-    this.storeWriter = new StoreWriter({
-      ...base,
-      onCommitted: (write) => this.#storeChanged(write),
-    });
-    this.mover = new JobMover({
-      ...{ ...base, share, writer: this.storeWriter },
-      waitForEarlierWrites: waitForEarlierWrites &&
-        (() => waitForEarlierWrites().then(() => this.superseded.load())),
-      isPinned: (offset) =>
-        this.#operator.isPinned(offset) ||
-        this.superseded.offsets.has(offset) || this.#pump.rejected.has(offset),
-      getDemand: () => this.#getDemand(),
-      getOrderedEnd: () => this.#pump.orderedEnd,
-      onChange: () => this.#jobsChanged(),
-      warn: (message, fields) =>
-        options.warn?.(message, {
-          log: options.logName(),
-          queue: state.name,
-          ...fields,
-        }),
-    });
-    const parts = {
-      ...{ ...base, share, resultWriter, mover: this.mover },
-      ...{ deferred: this.#deferred, leases: this.#leases },
-      ...{ takeover: this.#takeover, storeWriter: this.storeWriter },
-      writer: this.#outcomeWriter,
-      revoke: (offset: number) => this.#revoke(offset),
-    };
-    this.#pump = new JobPump({
-      ...parts,
-      endIfFenced: () => this.endIfFenced(),
-      withholdDecidedJobs: () => {
-        this.#operator.withholdPinnedJobs();
-        this.superseded.cancelWaitingJobs();
-      },
-      findLimits: () => findQueueLimits(replica, state),
-      isPaused: () => replica.queues.pauses.has(state) || this.#isBacklogged,
-      mayTake: (job) => this.transient.limitTake(job, 1) > 0,
-    });
-    this.#claims = new JobClaims({
-      ...parts,
-      pump: this.#pump,
-      isPinned: (offset) => this.#operator.isPinned(offset),
-    });
-    this.#operator = new OperatorResults({
-      ...parts,
-      supersede: (offsets) => this.superseded.mark(offsets),
-    });
-    this.transient = new TransientWorkers({
-      ...{ ...parts, pump: this.#pump, proxyName: this.#proxyName },
-      registry: this.#registry,
-      registerProxy: (leaseMs) =>
-        this.join(this.#proxyName, { holding: [], leaseMs })
-          .then(() => undefined, base.onFailure),
-    });
-    this.#deadLetterWriter = new DeadLetterWriter({
-      ...parts,
-      onWritten: (offsets) => this.#lettersWritten(offsets),
-    });
+    this.superseded = this.#createSupersededJobs(context);
+    this.#outcomeWriter = this.#createOutcomeWriter(context, resultWriter);
+    this.storeWriter = this.#createStoreWriter(context);
+    this.mover = this.#createMover(context, share);
+    this.#pump = this.#createPump(context, share);
+    this.#claims = this.#createClaims(context);
+    this.#operator = this.#createOperatorResults(context, resultWriter);
+    this.transient = this.#createTransientWorkers(context);
+    this.#deadLetterWriter = this.#createDeadLetterWriter(context);
     this.#deadLetterWriter.writePending();
     // Its absent workers count toward the limits of the other partitions.
     if (!this.#takeover.isOver) this.#pump.wake();
@@ -382,8 +325,6 @@ export class LeaderQueue {
       this.#state.workers.get(name) ?? QUEUE_LEASE_DEFAULT_MS;
     if (call?.link.kind === "stream") this.#leases.streamOpened(call.link);
     await this.#claims.load(holding);
-    // The bound of takeover.ts matters most if a worker may be absent for long.
-    if (leaseMs > QUEUE_LEASE_DEFAULT_MS) await this.storeWriter.enable();
     let overruled: Set<number> | undefined;
     // The worker can become idle or expire during the lookups.
     do {
@@ -618,19 +559,148 @@ export class LeaderQueue {
     });
   }
 
+  #createRegistry(context: QueueContext): WorkerRegistry {
+    return new WorkerRegistry({
+      ...context,
+      execute: (command) => this.#execute(command),
+      onChanged: () => this.#pump.run(),
+    });
+  }
+
   #createTakeover(): Takeover {
     return new Takeover({
       ...this.#options,
       point: this.#options.takeover,
       hasWorker: (name) => this.hasWorker(name),
       getCapacity: () => this.#dispatcher.capacity,
-      canReserve: () => this.storeWriter.isEnabled,
       commitBound: (endOffset) => {
         this.#execute({ kind: "reserve", endOffset })
           .then(() => this.#pump.run())
           .catch((error) => this.end(error));
       },
       onExpired: (name) => this.#deregister(name),
+    });
+  }
+
+  #createSupersededJobs(context: QueueContext): SupersededJobs {
+    return new SupersededJobs({
+      ...context,
+      takeover: this.#takeover,
+      write: (outcomes) => this.#outcomeWriter.write(outcomes),
+      decide: (results) => this.applyOperatorResults(results),
+    });
+  }
+
+  #createOutcomeWriter(
+    context: QueueContext,
+    resultWriter: ResultWriter,
+  ): OutcomeWriter {
+    return new OutcomeWriter({
+      ...context,
+      amend: (outcome) => this.superseded.amend(outcome),
+      hasEntries: (outcomes) => resultWriter.hasEntries(outcomes),
+      store: (outcomes) => resultWriter.store(outcomes),
+      commit: (outcomes) => this.#execute({ kind: "settle", outcomes }),
+      onCommitted: (outcomes) => this.#apply(outcomes),
+    });
+  }
+
+  #createStoreWriter(context: QueueContext): StoreWriter {
+    return new StoreWriter({
+      ...context,
+      onCommitted: (write) => this.#storeChanged(write),
+    });
+  }
+
+  #createMover(context: QueueContext, share: JobShare): JobMover {
+    const { state, logName, warn, waitForEarlierWrites } = context;
+    return new JobMover({
+      ...context,
+      share,
+      writer: this.storeWriter,
+      waitForEarlierWrites: waitForEarlierWrites &&
+        (() => waitForEarlierWrites().then(() => this.superseded.load())),
+      isPinned: (offset) =>
+        this.#operator.isPinned(offset) ||
+        this.superseded.offsets.has(offset) || this.#pump.rejected.has(offset),
+      getDemand: () => this.#getDemand(),
+      getOrderedEnd: () => this.#pump.orderedEnd,
+      onChange: () => this.#jobsChanged(),
+      warn: (message, fields) =>
+        warn?.(message, { log: logName(), queue: state.name, ...fields }),
+    });
+  }
+
+  #createPump(context: QueueContext, share: JobShare): JobPump {
+    const { replica, state } = context;
+    return new JobPump({
+      ...context,
+      share,
+      mover: this.mover,
+      deferred: this.#deferred,
+      leases: this.#leases,
+      takeover: this.#takeover,
+      writer: this.#outcomeWriter,
+      endIfFenced: () => this.endIfFenced(),
+      withholdDecidedJobs: () => {
+        this.#operator.withholdPinnedJobs();
+        this.superseded.cancelWaitingJobs();
+      },
+      findLimits: () => findQueueLimits(replica, state),
+      isPaused: () => replica.queues.pauses.has(state) || this.#isBacklogged,
+      mayTake: (job) => this.transient.limitTake(job, 1) > 0,
+    });
+  }
+
+  #createClaims(context: QueueContext): JobClaims {
+    return new JobClaims({
+      ...context,
+      pump: this.#pump,
+      leases: this.#leases,
+      takeover: this.#takeover,
+      storeWriter: this.storeWriter,
+      mover: this.mover,
+      isPinned: (offset) => this.#operator.isPinned(offset),
+      revoke: (offset) => this.#revoke(offset),
+    });
+  }
+
+  #createOperatorResults(
+    context: QueueContext,
+    resultWriter: ResultWriter,
+  ): OperatorResults {
+    return new OperatorResults({
+      ...context,
+      resultWriter,
+      takeover: this.#takeover,
+      mover: this.mover,
+      storeWriter: this.storeWriter,
+      writer: this.#outcomeWriter,
+      revoke: (offset) => this.#revoke(offset),
+      supersede: (offsets) => this.superseded.mark(offsets),
+    });
+  }
+
+  #createTransientWorkers(context: QueueContext): TransientWorkers {
+    return new TransientWorkers({
+      ...context,
+      pump: this.#pump,
+      takeover: this.#takeover,
+      leases: this.#leases,
+      registry: this.#registry,
+      writer: this.#outcomeWriter,
+      proxyName: this.#proxyName,
+      registerProxy: (leaseMs) =>
+        this.join(this.#proxyName, { holding: [], leaseMs })
+          .then(() => undefined, context.onFailure),
+    });
+  }
+
+  #createDeadLetterWriter(context: QueueContext): DeadLetterWriter {
+    return new DeadLetterWriter({
+      ...context,
+      storeWriter: this.storeWriter,
+      onWritten: (offsets) => this.#lettersWritten(offsets),
     });
   }
 

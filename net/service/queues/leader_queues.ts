@@ -171,7 +171,13 @@ export class LeaderQueues {
     const logQueues = this.#queuesByLog.get(state.logId) ?? new Set();
     const earlierWrites = this.#lastWrites.get(state);
     const queue: LeaderQueue = new LeaderQueue({
-      ...{ state, replica, log, findLog, logName, clock, scheduler },
+      state,
+      replica,
+      log,
+      findLog,
+      logName,
+      clock,
+      scheduler,
       ledgers,
       memory: this.#memory,
       findThrottle: () => this.#findThrottle(state),
@@ -323,7 +329,9 @@ export class LeaderQueues {
     if (!isThrottling(findQueueLimits(replica, ref))) return undefined;
     const row = toLimitsRow(replica, ref);
     const throttle = this.#throttles.get(toKey(row)) ?? new QueueThrottle({
-      ...{ clock, scheduler, leaderSinceMs: this.#leaderSinceMs },
+      clock,
+      scheduler,
+      leaderSinceMs: this.#leaderSinceMs,
       getLimits: () => findQueueLimits(replica, row) ?? {},
       listPartitions: () => this.#listPartitions(row).map(({ pump }) => pump),
     });

@@ -1,5 +1,4 @@
 /** The operations on work queues. They need the permission "consume" on the log. */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isInternalCursor } from "../../../core/cluster/queues/dead_letter_log.ts";
 import type { Outcome } from "../../../core/cluster/queues/queue_commands.ts";
 import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";
@@ -43,7 +42,6 @@ import {
   type DuplexOperation,
   type UnaryOperation,
 } from "../requests/dispatcher.ts";
-import { raiseForRequest } from "../requests/level_raise.ts";
 import { ANY_LOG } from "../node.ts";
 import { isLogExpired } from "../logs/live_logs.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -227,10 +225,6 @@ async function putQueue(
   });
   if (isCold(queue)) return queue;
   if (outcomes.length + stored.length === 0) return {};
-  if (stored.length > 0) {
-    const { replica } = raftGroup;
-    await raiseForRequest({ replica, call }, FEATURES.jobStores);
-  }
   await queue.import(outcomes, request);
   await importStoredJobs(raftGroup, queue.storeWriter, stored);
   raftGroup.consumers.queues.restart(queue.state, {

@@ -6,9 +6,8 @@
  *   key "c" + ID  the time at which the author was created, if it reuses the name of a
  *                 deleted user; otherwise missing or empty
  *
- * The author has its own entry, which versions before 0.9.0 ignore, so it needs no feature
- * level. Such a version can replace a schedule and leave that entry behind. The entry
- * therefore counts only while its fingerprint matches the schedule's definition.
+ * A stored schedule may have no author's entry, or that of a definition which it has replaced.
+ * The entry therefore counts only while its fingerprint matches the schedule's definition.
  */
 import {
   decode,

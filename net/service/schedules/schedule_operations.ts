@@ -146,7 +146,7 @@ async function putSchedule(
   if (definition !== undefined) {
     // A record that the topic refuses is an error now, not at the first occurrence.
     toJobs(raftGroup, { ...ref, definition, timesMs: [0], mayRestore: true });
-    await ledgers.create(ownerId, call);
+    await ledgers.create(ownerId);
   }
   const keys = [ref, { ownerId, id: CATALOG_ID }].map(toLedgerKey);
   return await ledgers.withLocks(
@@ -236,8 +236,7 @@ function invalidScheduleError(id: string, reason: string): ProglogError {
 
 /**
  * Rejects a cron expression on which the dialects disagree, unless the schedule already
- * has it. Agents of 0.8.0 stored such expressions, and an application that declares its
- * schedules at startup must still start.
+ * has it: an application that declares its stored schedules at startup must be able to start.
  */
 async function checkDialect(
   raftGroup: RaftGroup,
@@ -294,7 +293,9 @@ function toDefinition(schedule: Plain<Schedule>): Definition {
   const { timeZone, intervalMs, record } = schedule;
   const cron = expandSteps(schedule.cron);
   return {
-    ...{ cron, intervalMs, timeZone: cron && (timeZone || "UTC") },
+    cron,
+    intervalMs,
+    timeZone: cron && (timeZone || "UTC"),
     missed: MISSED_POLICIES[schedule.missed] ?? "once",
     overlap: schedule.skipOverlap ? "skip" : "allow",
     record: encodeRecords([

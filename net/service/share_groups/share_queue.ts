@@ -18,10 +18,8 @@ import {
 import type { QueueState } from "../../../core/cluster/queues/queues.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { QUEUES } from "../../../core/cluster/section_tags.ts";
-import {
-  excludesQueuesAndStreams,
-  formatGapsConflict,
-} from "../../../core/cluster/topics/compaction_rules.ts";
+import { isCompacted } from "../../../core/cluster/logs/compaction_settings.ts";
+import { formatGapsConflict } from "../../../core/cluster/topics/compaction_rules.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { SETTINGS_ROWS_MAX } from "../../../core/limits.ts";
@@ -37,11 +35,7 @@ import {
   changedSettings,
   checkCursorNotLeased,
 } from "../queues/setup/open_queue.ts";
-import {
-  isPrivateAfterOpen,
-  needsPrivateQueues,
-  tryEnablePrivateQueues,
-} from "../queues/setup/private_queues.ts";
+import { isPrivateAfterOpen } from "../queues/setup/private_queues.ts";
 import { releaseDelayedJobs } from "../queues/store/delay_release.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findByRecordTime } from "../records/record_time_search.ts";
@@ -81,9 +75,6 @@ export async function openShareQueue(
   const { replica, consumers } = raftGroup;
   const ref = { logId, name: toCursorName(groupId) };
   if (replica.queues.get(ref) === undefined) {
-    if (needsPrivateQueues(raftGroup, call.peer, ref)) {
-      await tryEnablePrivateQueues(raftGroup);
-    }
     const offset = startOffset ??
       await findStart(raftGroup, call, groupId, ref);
     const { owner } = identifyGroup(raftGroup, call.peer, groupId);
@@ -162,7 +153,7 @@ async function createQueue(
   if (replica.queues.get(queue) !== undefined) return;
   const log = replica.logs.get(queue.logId);
   if (log === undefined) throw new ProglogError("not_found", "No such topic");
-  if (excludesQueuesAndStreams(replica, log)) {
+  if (isCompacted(log)) {
     const message = formatGapsConflict(
       "a share group",
       describeLog(replica, log.name),
@@ -265,7 +256,9 @@ async function copySettings(
     const cursor = replica.cursors.get(queue);
     if (cursor === undefined || changes.length === 0) return;
     const bytes = encodeQueueCommand({
-      ...{ kind: "open", ...cursor, ...options },
+      kind: "open",
+      ...cursor,
+      ...options,
       isPrivate: queue.isPrivate,
     });
     await executeCommand(replica, { section: QUEUES, bytes });

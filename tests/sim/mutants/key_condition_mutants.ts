@@ -1,7 +1,6 @@
 /** Mutants of the key conditions and idempotency keys of transactions. */
 import { type Edit, type Mutant, mutant } from "./mutant.ts";
 
-const SECTION = "core/cluster/atomic_writes/atomic_writes.ts";
 const WRITER = "core/replica/proposals/atomic_writer.ts";
 const CONDITIONS = "net/service/atomic_writes/key_conditions.ts";
 const CONDITION_TEST = "tests/net/service/atomic_writes/key_conditions_test.ts";
@@ -64,8 +63,8 @@ export const KEY_CONDITION_MUTANTS: readonly Mutant[] = [
     replace: "includesTombstones: false",
   }),
   mutant("idempotency_key_is_ignored", IDEMPOTENCY_TEST, {
-    file: SECTION,
-    find: "duplicate !== undefined",
+    file: "net/service/atomic_writes/transact.ts",
+    find: "use !== undefined",
     replace: "false",
   }),
   mutant("idempotency_key_hides_other_targets", IDEMPOTENCY_TEST, {

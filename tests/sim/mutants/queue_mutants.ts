@@ -163,7 +163,10 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
     find: "        producer: {\n",
     replace: "        producer: undefined && {\n",
   }],
-  killers: [WORKERS],
+  killers: [{
+    kind: "test",
+    file: "tests/net/service/queues/dead_letter_writer_test.ts",
+  }],
 }, {
   name: "heartbeat_does_not_extend_lease",
   edits: [{

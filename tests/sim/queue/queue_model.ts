@@ -109,14 +109,6 @@ export class QueueModel {
     for (const job of this.jobs) job.predecessors = [];
   }
 
-  /** Records that some jobs no longer precede those that were added after they were due. */
-  forgetPlaces(offsets) {
-    for (const job of this.jobs) {
-      job.predecessors = job.predecessors
-        .filter(({ offset }) => !offsets.includes(offset));
-    }
-  }
-
   /** Returns the jobs of a key that have a place in its order, and cannot have ended. */
   #listOpenJobs(key) {
     return this.jobs.filter((job) =>

@@ -331,7 +331,7 @@ export class QueueSim {
 
   /** Retries some dead jobs with new values, in the background, until that succeeds. */
   #correctDeadJobs() {
-    if (this.#requestCount > 0 || !this.queue.storeWriter.isEnabled) return;
+    if (this.#requestCount > 0) return;
     this.#noteTakeover();
     const { jobs } = this.#model;
     const letters = this.#readLetters()
@@ -376,7 +376,7 @@ export class QueueSim {
 
   /** Replaces random jobs and some that are running, in the background. */
   #replaceJobs() {
-    if (this.#isRetrying || !this.queue.storeWriter.isEnabled) return;
+    if (this.#isRetrying) return;
     const [{ random }, { jobs }] = [this, this.#model];
     const offsets = new Set([
       ...Array.from({ length: 12 }, () => random.below(jobs.length)),
@@ -402,10 +402,6 @@ export class QueueSim {
     const isCanceled = decision === "canceled";
     const outcome = isCanceled ? "done" : decision;
     for (const offset of offsets) model.request(offset, decision);
-    // Without a store, a release can postpone a deferred job that has just become due.
-    if (decision === "released" && !this.queue.storeWriter.isEnabled) {
-      model.forgetPlaces(offsets);
-    }
     this.addTrace(`the operator requests that ${offsets} be ${decision}`);
     this.#requestCount += 1;
     this.queue.applyOperatorResults(

@@ -53,7 +53,6 @@ export async function retryLetters(
     readonly deadLetterLog: DeadLetterLog | undefined;
   },
 ): Promise<RetriedLetter[]> {
-  if (!await storeWriter.enable()) return [];
   await raftGroup.ledgers.create(
     locateLog(raftGroup.replica, state.logId).ownerId,
   );

@@ -2,13 +2,11 @@
  * Retries the jobs of dead letters. A job runs again in its own queue, with its offset
  * (dead_job_retry.ts).
  *
- * Below feature level 15, if the job is too large for the store, or if the letter is not
- * that of a job which is dead in the queue, the job is appended to its log instead. That
- * precedes the resolution of the letter, so if the leader fails in between, a job may be
- * duplicated but is never lost.
- * The append also moves the job's ID to the new record.
+ * If the job is too large for the store, or if the letter is not that of a job which is
+ * dead in the queue, the job is appended to its log instead, and its ID moves to the new
+ * record. That precedes the resolution of the letter, so if the leader fails in between,
+ * a job may be duplicated but is never lost.
  */
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import {
   fitsIntoStore,
   type RetriedLetter,
@@ -184,10 +182,7 @@ export class JobBatch {
 
   /** Returns the letters of the jobs that `retry` would append, because no store can take them. */
   listUnstorable(): StoredDeadLetter[] {
-    const hasStores = this.#raftGroup.replica.featureGate.allows(
-      FEATURES.jobStores,
-    );
-    return this.#jobs.filter((job) => !hasStores || !fitsIntoStore(job))
+    return this.#jobs.filter((job) => !fitsIntoStore(job))
       .map(({ letter }) => letter);
   }
 
@@ -498,10 +493,7 @@ function findTargetLog(
   return belongsToParent ? parentLog.name : letter.log;
 }
 
-/**
- * Advances the requeue cursor. It uses a reset, which also ends the lease of
- * any 0.2.0 client that is reading from the cursor.
- */
+/** Advances the requeue cursor. Unlike a commit, a reset succeeds while a reader holds it. */
 async function moveCursor(
   raftGroup: RaftGroup,
   deadLetterLog: DeadLetterLog,

@@ -3,10 +3,10 @@
  * a letter to its dead-letter log. A share group keeps the job in its store instead, where
  * no other reader sees it.
  *
- * From feature level 15, one atomic write stores a batch, ends its jobs and indexes them
- * in the ledger. Below that level, each letter is appended and then confirmed. Every queue
- * has a producer ID for that, and uses the letter's number as the producer epoch, so a
- * letter that an earlier leader appended is recognized as a duplicate.
+ * One atomic write stores a batch, ends its jobs and indexes them in the ledger. A letter
+ * that is too large for such a write is appended and then confirmed. Every queue has a
+ * producer ID for that, and uses the letter's number as the producer epoch, so a letter
+ * that an earlier leader appended is recognized as a duplicate.
  */
 import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { producerKey } from "../../../../core/cluster/producers/producer_key.ts";
@@ -168,11 +168,9 @@ export class DeadLetterWriter {
   async #writeNext(): Promise<readonly number[]> {
     const { state, replica, ledgers, storeWriter } = this.#options;
     const first = state.dead[0]!;
-    if (await storeWriter.enable()) {
-      await ledgers.create(locateLog(replica, state.logId).ownerId);
-      const offsets = await storeWriter.run((draft) => this.#planBatch(draft));
-      if (offsets.length > 0) return offsets;
-    }
+    await ledgers.create(locateLog(replica, state.logId).ownerId);
+    const offsets = await storeWriter.run((draft) => this.#planBatch(draft));
+    if (offsets.length > 0) return offsets;
     await this.#append(first);
     await this.#confirm(first);
     return [first.offset];

@@ -1,7 +1,7 @@
 /**
- * Summarizes the delayed jobs that do not fit into memory while a queue cannot use its
- * store: below feature level 15, and before its first worker. These
- * "deferred" jobs are known only as ranges of offsets with their earliest due time.
+ * Summarizes the delayed jobs that do not fit into memory while a queue has had no
+ * worker, and therefore does not use its store. These "deferred" jobs are known only as
+ * ranges of offsets with their earliest due time.
  * When one is due, a sweep reads the due ranges from the log again, in offset order.
  *
  * A sweep loads the jobs that are due by its cutoff, which never increases. It

@@ -6,16 +6,15 @@
  */
 import type { JobDispatcher } from "../../../../core/cluster/queues/job_dispatcher.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
-import {
-  LEGACY_QUEUE_COUNT_MAX,
-  QUEUE_WAITING_JOBS_MAX,
-} from "../../../../core/limits.ts";
+import { QUEUE_WAITING_JOBS_MAX } from "../../../../core/limits.ts";
 
 /** The approximate heap size of a tracked job, without and with its key. */
 export const JOB_BYTES = 224;
 const KEYED_JOB_BYTES = 352;
 /** The part of the memory that is divided equally. */
 const RESERVED_FRACTION = 1 / 4;
+/** Minimum number of shares into which that part is divided. */
+const RESERVED_SHARES_MIN = 1_000;
 /** The shared memory that a queue leaves free, as a fraction of what it holds. */
 const HEADROOM_FRACTION = 1 / 8;
 /** The usage of the memory, and of the limit on waiting jobs, below which delayed jobs are kept in it. */
@@ -70,7 +69,7 @@ export class JobShare {
     const { bytesMax } = memory;
     const heldBytes = (dispatcher.unfinishedCount - dispatcher.delayedCount) *
       this.#jobBytes;
-    const queueCount = Math.max(memory.queues.size, LEGACY_QUEUE_COUNT_MAX);
+    const queueCount = Math.max(memory.queues.size, RESERVED_SHARES_MIN);
     const reservedBytes = bytesMax * RESERVED_FRACTION / queueCount -
       heldBytes;
     const sharedBytes = bytesMax * (1 - RESERVED_FRACTION) - memory.usedBytes -

@@ -1,6 +1,6 @@
 /**
  * Reads the open (unfinished) jobs of a queue from its log into the dispatcher,
- * in small steps. While the queue cannot use its store, delayed jobs that do not fit
+ * in small steps. Until the queue has had a worker, delayed jobs that do not fit
  * into memory are deferred, and read again when they are due.
  *
  * With order by key, the scan first reads the jobs that have failed under earlier leaders,

@@ -7,7 +7,7 @@
  *    the store, or it was in the log and below that leader's bound.
  * 2. An inherited job starts only when every registered worker has reconnected, or its
  *    lease has expired. Other jobs start at once.
- * 3. From feature level 15, a job of the main line starts only below a committed bound.
+ * 3. A job of the main line starts only below a committed bound.
  *    The leader raises it ahead of need, by about a second of work.
  */
 import type { JobStatus } from "../../../../core/cluster/queues/job_dispatcher.ts";
@@ -40,8 +40,6 @@ export interface TakeoverOptions {
   readonly hasWorker: (name: string) => boolean;
   /** Returns the number of jobs that the workers can run at a time. */
   readonly getCapacity: () => number;
-  /** Reports whether the feature level allows a bound. */
-  readonly canReserve: () => boolean;
   /** Starts to commit a higher bound. */
   readonly commitBound: (endOffset: number) => void;
   /** Called for each worker whose lease has expired before it reconnected. */
@@ -140,10 +138,9 @@ export class Takeover {
    * (rule 3), and raises the bound if it is near. The caller wants up to `count`.
    */
   reserve(offset: number, count = 1): number {
-    const { state: { store }, canReserve } = this.#options;
+    const { store } = this.#options.state;
     if (store.returned.has(offset)) return Infinity;
     this.#assignedEnd = Math.max(this.#assignedEnd, offset + count);
-    if (!canReserve()) return Infinity;
     const lead = (this.#requestedEnd ?? 0) - this.#assignedEnd;
     if (lead < this.#window / 2) this.#raiseBound();
     // Until the first bound is committed, the next leader inherits the whole log.

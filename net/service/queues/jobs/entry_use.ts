@@ -63,7 +63,7 @@ export async function isEntryInUse(
   }
   const job = { queue, offset, epoch };
   if (kind === "failure") {
-    // It stands in for the death entry of a job that died below feature level 15.
+    // It stands in for the death entry of a dead job that has none.
     return decodeFailure(entry).isDead &&
       await readDeath(raftGroup, ended, signal) === undefined &&
       await mayBeDead(raftGroup, job, signal);

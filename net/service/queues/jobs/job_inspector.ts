@@ -120,18 +120,12 @@ export class JobInspector {
     call: Call,
   ) {
     this.openedLog = openLog(raftGroup, name.log, call);
-    const queue = raftGroup.replica.queues.get(
-      cursorRef(this.openedLog, name.queue),
-    );
+    const ref = cursorRef(this.openedLog, name.queue);
+    const queue = raftGroup.replica.queues.get(ref);
     if (queue === undefined || isInternalCursor(queue)) {
       throw new ProglogError(
         "not_found",
-        `There is no ${
-          describeLogQueue(
-            raftGroup.replica,
-            cursorRef(this.openedLog, name.queue),
-          )
-        }`,
+        `There is no ${describeLogQueue(raftGroup.replica, ref)}`,
         { details: { log: this.openedLog.name, queue: name.queue } },
       );
     }
@@ -203,7 +197,8 @@ export class JobInspector {
   #openDeadLetterLog(
     check?: (name: string) => void,
   ): DeadLetterLog | undefined {
-    const [raftGroup, { name: source }] = [this.#raftGroup, this.openedLog];
+    const raftGroup = this.#raftGroup;
+    const source = this.openedLog.name;
     const state = findDeadLetterLog(raftGroup.replica.logs, source);
     if (state === undefined) return undefined;
     return openDeadLetters(raftGroup, state, {
@@ -395,9 +390,9 @@ export class JobInspector {
   }
 
   /**
-   * Describes a job if it has died without a death entry: below feature level 15, before a
-   * reset, or before a restore. `mayBeDead` is the claim of its failure entry, which is
-   * written before the command that makes it dead.
+   * Describes a job if it has died without a death entry, as before a reset or a restore,
+   * or if its letter was appended on its own. `mayBeDead` is the claim of its failure entry,
+   * which is written before the command that makes it dead.
    */
   async #findUnindexedDeath(
     job: InspectedJob,
@@ -432,17 +427,14 @@ export class JobInspector {
   /** Describes a job before the queue's start. It may have ended before a reset. Throws `not_found`. */
   async #describeSkippedJob(job: InspectedJob): Promise<InspectedJob> {
     const { offset } = job;
-    const [raftGroup, { queue }, { signal }] = [
-      this.#raftGroup,
-      this,
-      this.#call,
-    ];
+    const raftGroup = this.#raftGroup;
+    const { queue } = this;
+    const { signal } = this.#call;
     const ending = await findEndingEpoch(raftGroup, { queue, offset }, signal);
-    const epochs = new Set([
-      ...typeof ending === "number" ? [ending] : [],
-      ...(await this.#findRegistered(job))?.queues.map(({ epoch }) => epoch) ??
-        [],
-    ]);
+    const epochs = new Set<number>();
+    if (typeof ending === "number") epochs.add(ending);
+    const registered = await this.#findRegistered(job);
+    for (const { epoch } of registered?.queues ?? []) epochs.add(epoch);
     for (const epoch of epochs) {
       const earlier = { queue: { ...queue, epoch }, offset };
       const read = (kind: "outcome" | "failure") =>
@@ -465,7 +457,7 @@ export class JobInspector {
       if (failure && !(failure.isDead && death)) {
         job = { ...job, attempts: failure.attempts, reason: failure.reason };
       }
-      // A job that died below feature level 15 or before a restore may lack a death entry.
+      // A dead job may lack a death entry, as after a restore.
       if (failure?.isDead && !death && epoch === ending) {
         return await this.#findUnindexedDeath(job, true) ??
           { ...job, state: JobState.RESOLVED };
@@ -476,8 +468,17 @@ export class JobInspector {
       // The retry has superseded the deaths of earlier epochs.
       if (epoch === ending && death) break;
     }
+    return this.#describeJobWithoutEntry(job, ending);
+  }
+
+  /** Describes a job before the queue's start whose ending no entry shows. Throws `not_found`. */
+  #describeJobWithoutEntry(
+    job: InspectedJob,
+    ending: Awaited<ReturnType<typeof findEndingEpoch>>,
+  ): InspectedJob {
+    const { offset } = job;
     // A restored queue starts at the first record, whatever became of the earlier jobs.
-    const origin = findOrigin(raftGroup.replica, queue.logId);
+    const origin = findOrigin(this.#raftGroup.replica, this.queue.logId);
     const precedesRestore = !job.record && offset < (origin?.endOffset ?? 0);
     if (ending === "dropped" || (ending === "skipped" && !precedesRestore)) {
       const isKept = job.record || ending === "dropped";
@@ -643,7 +644,8 @@ export class JobInspector {
     if (this.#registered !== undefined) return this.#registered.get(offset);
     const id = record && readIdHeader(record);
     if (id === undefined) return undefined;
-    const [raftGroup, { logId }] = [this.#raftGroup, this.queue];
+    const raftGroup = this.#raftGroup;
+    const { logId } = this.queue;
     const { ownerId } = locateLog(raftGroup.replica, logId);
     const job = await findLiveJob(
       raftGroup,
@@ -766,7 +768,9 @@ export class JobInspector {
       reason: job.reason || (live?.reason ?? ""),
       dueMs: isRunning || job.dueMs === SUPERSEDED_DUE_MS ? 0 : job.dueMs,
       worker: holder ?? live?.lease?.worker ?? "",
-      ...{ appendTimeMs, letter: undefined, record },
+      appendTimeMs,
+      letter: undefined,
+      record,
     };
     const isBlocked = state === JobState.READY &&
       await this.#blockers.isBlocked({ offset, record, appendTimeMs });
@@ -782,7 +786,12 @@ export class JobInspector {
       (job.state === "blocked" ||
         await this.#blockers.isBlocked({ offset, record, appendTimeMs }));
     return {
-      ...{ offset, attempts, reason, dueMs, appendTimeMs, record },
+      offset,
+      attempts,
+      reason,
+      dueMs,
+      appendTimeMs,
+      record,
       state: isBlocked ? JobState.BLOCKED : state,
       worker: "",
       letter: undefined,

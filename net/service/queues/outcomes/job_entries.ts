@@ -75,7 +75,7 @@ const FAILURE_FIELDS = { attempts: varint, reason: text, stack: LONG_TEXT };
 /** The layout of the value of a failure entry. */
 export const FAILURE = struct({ ...FAILURE_FIELDS, isDead: bool });
 
-/** The layout of the value of a death entry. It requires feature level 15. */
+/** The layout of the value of a death entry. */
 const DEATH = struct({
   /** The number of failed attempts, including those before earlier deaths. */
   attempts: varint,
@@ -129,7 +129,7 @@ export const POSITION = struct({
   queues: list(struct({ epoch: varint, deletedCount: varint })),
   /** The failures before the job's dead letter was requeued. */
   history: optional(struct({ queue: text, ...FAILURE_FIELDS })),
-  /** How the job got its ID. It requires `FEATURES.jobStores`. */
+  /** How the job got its ID. */
   origin: trailing(ORIGIN),
 });
 
@@ -221,7 +221,7 @@ export function parseEntryKey(key: string): JobEntryKey | undefined {
   };
 }
 
-/** Returns the entry that marks a job as replaced. It requires feature level 15. */
+/** Returns the entry that marks a job as replaced. */
 export function createReplacedEntry(
   replica: Replica,
   { logId, offset }: Pick<RegisteredJob, "logId" | "offset">,
@@ -466,8 +466,8 @@ export async function resolveIdEntry(
 
 /**
  * Reports whether a job has died in some epoch of a queue, and may still be listed as dead.
- * The answer is exact if the death has an entry. Below feature level 15 it has none, and
- * the job counts as dead until all letters without an entry are resolved.
+ * The answer is exact if the death has an entry. Otherwise the job counts as dead until all
+ * letters without an entry are resolved.
  */
 export async function mayBeDead(
   source: JobLedger,

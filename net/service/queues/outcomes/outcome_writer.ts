@@ -2,23 +2,17 @@
  * Commits the outcomes of a queue's jobs. Outcomes that arrive while a command
  * is in flight are batched into the next one.
  */
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import {
   type Outcome,
   outcomeBytesMax,
-  requiresJobHistory,
-  withoutJobHistory,
 } from "../../../../core/cluster/queues/queue_commands.ts";
-import type { Clock } from "../../../../core/env.ts";
-import { isProglogError, type ProglogError } from "../../../../core/errors.ts";
+import type { ProglogError } from "../../../../core/errors.ts";
 import { COMMAND_BYTES_MAX } from "../../../../core/limits.ts";
 import type { GroupReplica } from "../../replica.ts";
 import type { JobResult } from "../worker_link.ts";
 
 /** Upper bound of a command's size without its outcomes. */
 const COMMAND_OVERHEAD_BYTES = 512;
-/** Delay before the feature level is requested again after a rejection. */
-const UPGRADE_RETRY_MS = 5_000;
 const REASON_BYTES_MAX = 255;
 const STACK_BYTES_MAX = 4 * 1024;
 /** The size of the pending results and stacks at which no more jobs are assigned. */
@@ -44,7 +38,6 @@ export type JobOutcome =
 /** The dependencies of an `OutcomeWriter`. */
 export interface OutcomeWriterOptions {
   readonly replica: GroupReplica;
-  readonly clock: Clock;
   /** Returns the outcome to commit in place of one that is written. */
   readonly amend: (outcome: JobOutcome) => JobOutcome;
   /** Reports whether a batch may have ledger entries. */
@@ -73,7 +66,6 @@ export class OutcomeWriter {
   #lastBatchApplied = Promise.resolve();
   #isWriting = false;
   #failure: ProglogError | undefined;
-  #nextUpgradeAttemptMs = -Infinity;
 
   constructor(options: OutcomeWriterOptions) {
     this.#options = options;
@@ -146,33 +138,10 @@ export class OutcomeWriter {
       ? await this.#options.store(batch)
       : batch;
     const rest = outcomes.filter(({ isStored }) => !isStored);
-    const isSupported = !rest.some(requiresJobHistory) ||
-      await this.#enableHistory();
-    const stored = isSupported ? rest : rest.map(withoutJobHistory);
-    for (const part of splitIntoCommands(mergeDoneOutcomes(stored))) {
+    for (const part of splitIntoCommands(mergeDoneOutcomes(rest))) {
       await this.#options.commit(part);
     }
     return outcomes;
-  }
-
-  /**
-   * Reports whether the cluster stores job history, after raising its feature
-   * level if possible.
-   */
-  async #enableHistory(): Promise<boolean> {
-    const { replica, clock } = this.#options;
-    if (replica.features.level >= FEATURES.jobHistory.level) return true;
-    if (clock.monotonicMs() < this.#nextUpgradeAttemptMs) return false;
-    try {
-      await replica.featureGate.require(FEATURES.jobHistory);
-      return true;
-    } catch (error) {
-      // The level cannot be raised while it is pinned or a member runs an older
-      // version. Jobs continue without history.
-      if (!isProglogError(error)) throw error;
-      this.#nextUpgradeAttemptMs = clock.monotonicMs() + UPGRADE_RETRY_MS;
-      return false;
-    }
   }
 }
 

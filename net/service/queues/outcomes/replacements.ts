@@ -12,7 +12,6 @@
  * 4. A replacement finds nothing to cancel in a dead job. A concurrent retry therefore
  *    looks for replacements again after it has opened the job.
  */
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
@@ -49,7 +48,6 @@ export async function finishReplacements(
   logId: LogId,
 ): Promise<void> {
   const { replica, ledgers, leaderTerm } = raftGroup;
-  if (replica.features.level < FEATURES.jobStores.level) return;
   const { ownerId } = locateLog(replica, logId);
   if (!ledgers.has(ownerId)) return;
   const term = leaderTerm.confirmed ?? await leaderTerm.confirm();

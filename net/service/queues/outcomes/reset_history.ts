@@ -1,8 +1,7 @@
 /**
  * The ledger entry that tells which jobs had ended before a reset moved a queue past them.
  * A reset replaces the queue's state, and a job that succeeds without a result has no entry
- * of its own, so it would seem skipped. The key and the layout are permanent, and require
- * feature level 15:
+ * of its own, so it would seem skipped. The key and the layout are permanent:
  *
  *   ePARTITION QUEUE   the ranges of ended jobs below the queue's start, with their epochs
  *

@@ -6,7 +6,6 @@
  * against the state of the queue.
  */
 import { assert } from "../../../../core/assert.ts";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import {
   getResultTtlMs,
   isShareQueue,
@@ -79,15 +78,13 @@ export class ResultWriter {
   async prepare(batch: readonly JobOutcome[]): Promise<JobOutcome[]> {
     const { replica, ledgers, state } = this.#options;
     const { ownerId } = locateLog(replica, state.logId);
-    // A stack or a cancellation alone does not raise the feature level.
-    const hasLedgers = replica.features.level >= FEATURES.ledgers.level;
     const keepsFailures = this.#keepsFailures;
     const needsLedger = batch.some(({ result, stack, isCanceled, isFailure }) =>
-      result || ((stack || isCanceled) && hasLedgers) ||
+      result || stack || isCanceled ||
       (isFailure && keepsFailures)
     );
     const problem = needsLedger
-      ? await ledgers.create(ownerId).catch((error) => this.#explain(error))
+      ? await ledgers.create(ownerId).catch(explainMissingLedger)
       : undefined;
     return batch.map((outcome) =>
       this.#checkResult(outcome, problem || undefined)
@@ -107,11 +104,10 @@ export class ResultWriter {
    */
   #selectEntries(outcomes: readonly JobOutcome[]): JobOutcome[] {
     const { replica, state } = this.#options;
-    const hasDeaths = replica.features.level >= FEATURES.jobStores.level &&
-      isShareQueue(replica, state);
+    const isShared = isShareQueue(replica, state);
     // A job that has returned may have the entry of an earlier death.
     const isRedundant = ({ kind, stack, offset }: JobOutcome): boolean =>
-      hasDeaths && kind === "dead" && !stack &&
+      isShared && kind === "dead" && !stack &&
       !state.store.returned.has(offset);
     const keepsFailures = this.#keepsFailures;
     return outcomes.filter((it) =>
@@ -147,23 +143,12 @@ export class ResultWriter {
    */
   get #keepsFailures(): boolean {
     const { replica, state } = this.#options;
-    return replica.features.level >= FEATURES.jobStores.level &&
-      !isShareQueue(replica, state);
+    return !isShareQueue(replica, state);
   }
 
   get #hasLedger(): boolean {
     const { replica, ledgers, state } = this.#options;
     return ledgers.has(locateLog(replica, state.logId).ownerId);
-  }
-
-  /** Returns why the ledger cannot be created. Throws if the failure is transient. */
-  #explain(error: unknown): string {
-    if (!isProglogError(error)) throw error;
-    const { level } = this.#options.replica.features;
-    const isLasting = level < FEATURES.ledgers.level ||
-      error.code === "too_large";
-    if (isLasting) return error.message;
-    throw error;
   }
 
   #checkResult(outcome: JobOutcome, problem: string | undefined): JobOutcome {
@@ -243,6 +228,12 @@ export class ResultWriter {
     const failure = { attempts, reason, stack, isDead, ttlMs };
     return createFailureEntry(replica, job, failure);
   }
+}
+
+/** Returns why a ledger cannot be created. Throws if the failure is transient. */
+function explainMissingLedger(error: unknown): string {
+  if (isProglogError(error, "too_large")) return error.message;
+  throw error;
 }
 
 /** Reports whether an outcome has a ledger entry. That of a dead job keeps its ID known. */

@@ -2,7 +2,6 @@
  * Cancels, in a new queue, the jobs that were replaced before the queue existed. The
  * ledger has an entry for each replaced job for as long as its record is in the log.
  */
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import type { LogId } from "../../../../core/ids.ts";
 import type { RaftGroup } from "../../raft_group.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
@@ -32,7 +31,6 @@ export class EarlierReplacements {
    */
   async scan(signal: AbortSignal): Promise<void> {
     const { replica, ledgers } = this.#raftGroup;
-    if (replica.features.level < FEATURES.jobStores.level) return;
     const endOffset = replica.atomicWrites.getEndOffset(this.#logId) ?? 0;
     if (this.#startOffset >= endOffset) return;
     const { ownerId, partition } = locateLog(replica, this.#logId);

@@ -4,10 +4,8 @@
  */
 import { ByteReader } from "../../../../core/bytes/byte_codec.ts";
 import type { CursorRef } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import {
-  excludesQueuesAndStreams,
-  formatGapsConflict,
-} from "../../../../core/cluster/topics/compaction_rules.ts";
+import { isCompacted } from "../../../../core/cluster/logs/compaction_settings.ts";
+import { formatGapsConflict } from "../../../../core/cluster/topics/compaction_rules.ts";
 import {
   encodeQueueCommand,
   type QueueSettings,
@@ -37,12 +35,8 @@ import { beginQueue } from "../../revived_letters.ts";
 import { finishReplacements } from "../outcomes/replacements.ts";
 import type { LeaderQueue } from "../leader_queue.ts";
 import { EarlierReplacements } from "./earlier_replacements.ts";
-import {
-  isPrivateAfterOpen,
-  needsPrivateQueues,
-  tryEnablePrivateQueues,
-} from "./private_queues.ts";
-import { executeChange } from "../../requests/level_raise.ts";
+import { isPrivateAfterOpen } from "./private_queues.ts";
+import { executeCommand } from "../../replica.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 import {
   describeLog,
@@ -105,7 +99,7 @@ export async function openQueue(
   },
 ): Promise<LeaderQueue | Cold> {
   const { replica, consumers } = raftGroup;
-  if (excludesQueuesAndStreams(replica, openedLog.state)) {
+  if (isCompacted(openedLog.state)) {
     const message = formatGapsConflict(
       "a queue",
       describeLog(raftGroup.replica, openedLog.name),
@@ -118,11 +112,6 @@ export async function openQueue(
     ? searchPosition(raftGroup, call, { ...options, log: openedLog.name })
     : undefined;
   const position = search === undefined ? options : await search;
-  if (needsPrivateQueues(raftGroup, call.peer, ref)) {
-    // A request that is denied must not raise the feature level.
-    authorizeNewQueue(raftGroup, call.peer, ref);
-    await tryEnablePrivateQueues(raftGroup);
-  }
   await finishReplacements(raftGroup, ref.logId);
   const replacements = replica.queues.get(ref) === undefined
     ? await scanReplacements(raftGroup, { openedLog, ref, position, call })
@@ -158,10 +147,13 @@ export async function openQueue(
     : 0;
   if (isCold(offset)) return offset;
   const open = () =>
-    executeChange({ replica, call }, {
+    executeCommand(replica, {
       section: QUEUES,
       bytes: encodeQueueCommand({
-        ...{ kind: "open", ...ref, ...settings, isPrivate },
+        kind: "open",
+        ...ref,
+        ...settings,
+        isPrivate,
         offset,
         createdBy: findTopicQueueOwner(raftGroup, ref) ?? call.peer.subject ??
           "",

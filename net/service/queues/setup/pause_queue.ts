@@ -17,7 +17,7 @@ import type { Fields, Plain } from "../../../rpc/types.ts";
 import { authorizeCursor } from "../../cursors/cursor_access.ts";
 import { cursorRef, openLog } from "../../cursors/open_cursor.ts";
 import type { RaftGroup } from "../../raft_group.ts";
-import { executeChange } from "../../requests/level_raise.ts";
+import { executeCommand } from "../../replica.ts";
 import type { Call } from "../../types.ts";
 import { requireTopic } from "../../logs/live_topics.ts";
 import { hasAbsentWorkers } from "../stats/queue_stats.ts";
@@ -39,9 +39,8 @@ export async function pauseOrResumeQueue(
   }
   const isPause = command.kind === "pause";
   const changed = selected.filter((ref) => pauses.has(ref) !== isPause).length;
-  // A request without an effect must not raise the feature level.
   if (changed > 0) {
-    await executeChange({ replica, call }, encodePauseCommand(command));
+    await executeCommand(replica, encodePauseCommand(command));
   }
   let running = 0;
   let isAnyAbsent = false;

@@ -4,9 +4,7 @@
  * topic only after a subject with a further permission has opened it, and then for good.
  */
 import type { CursorRef } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { toLimitsRow } from "../../../../core/cluster/queues/queue_limits.ts";
-import { isProglogError } from "../../../../core/errors.ts";
 import { decideAccess } from "../../access/ownership.ts";
 import {
   resolveNewQueue,
@@ -20,37 +18,6 @@ const BINDING_ACTIONS = ["produce", "alter-configs", "admin"] as const;
 
 /** Reports whether a queue is private after a caller has opened it, or created it. */
 export function isPrivateAfterOpen(
-  raftGroup: RaftGroup,
-  caller: Caller,
-  ref: CursorRef,
-): boolean {
-  return raftGroup.replica.features.level >= FEATURES.privateQueues.level &&
-    shouldBePrivate(raftGroup, caller, ref);
-}
-
-/** Reports whether a caller's new queue can be private only at a higher feature level. */
-export function needsPrivateQueues(
-  raftGroup: RaftGroup,
-  caller: Caller,
-  ref: CursorRef,
-): boolean {
-  return raftGroup.replica.features.level < FEATURES.privateQueues.level &&
-    shouldBePrivate(raftGroup, caller, ref);
-}
-
-/** Raises the feature level for private queues, if possible. */
-export async function tryEnablePrivateQueues(
-  { replica }: RaftGroup,
-): Promise<void> {
-  try {
-    await replica.featureGate.require(FEATURES.privateQueues);
-  } catch (error) {
-    // The level cannot be raised while it is pinned or a member runs an older version.
-    if (!isProglogError(error)) throw error;
-  }
-}
-
-function shouldBePrivate(
   raftGroup: RaftGroup,
   { subject = "" }: Caller,
   ref: CursorRef,

@@ -2,7 +2,6 @@
  * Creates or changes a queue in all partitions of a topic, on the leader. Every step is
  * idempotent, so a repeated request completes one that was interrupted.
  */
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import {
   encodeSettingsChange,
   type SettingsRow,
@@ -33,7 +32,7 @@ import {
 import { checkCursorName, openLog } from "../../cursors/open_cursor.ts";
 import { findLiveTopic, requireTopic } from "../../logs/live_topics.ts";
 import type { RaftGroup } from "../../raft_group.ts";
-import { executeChange, raiseForRequest } from "../../requests/level_raise.ts";
+import { executeCommand } from "../../replica.ts";
 import { createTopic } from "../../topics/topic_changes.ts";
 import type { Call } from "../../types.ts";
 import { releaseDelayedJobs } from "../store/delay_release.ts";
@@ -52,11 +51,10 @@ export async function putTopicQueue(
   checkRequest(request);
   const [name, queue] = [parseLogName(options.log), options.queue];
   const found = findLiveTopic(raftGroup, name);
-  // A request that is denied must not raise the feature level.
+  // These checks precede all changes, so that a rejected request makes none.
   if (found === undefined) raftGroup.guard.authorize(call.peer, name, "create");
   else planLimits(raftGroup, call, { topic: found, request });
   checkRoom(raftGroup, call, { topic: found, queue });
-  await raiseForRequest({ replica, call }, FEATURES.ledgers);
   const topic = found ?? await ensureTopic(raftGroup, call, name);
   const open = async (partition: number) => {
     const log = openLog(raftGroup, partitionLogName(name, partition), call);
@@ -80,7 +78,7 @@ export async function putTopicQueue(
   if (cold !== undefined) return cold;
   const change = planLimits(raftGroup, call, { topic, request });
   if (change.settings.size > 0) {
-    await executeChange({ replica, call }, encodeSettingsChange(change));
+    await executeCommand(replica, encodeSettingsChange(change));
     raftGroup.consumers.queues.limitsChanged(change, change.previous);
   }
   if (requestsIgnoredDelays(request)) {

@@ -164,7 +164,7 @@ export class JobMover implements StoreView {
 
   /** Whether jobs can move to the store. */
   get canPark(): boolean {
-    return this.#options.writer.isEnabled && this.#options.hasHadWorker();
+    return this.#options.hasHadWorker();
   }
 
   /** Whether jobs arrive faster than they can be parked. */
@@ -300,12 +300,10 @@ export class JobMover implements StoreView {
   }
 
   #listTasks(): Task[] {
-    const { dispatcher, writer, hasHadWorker } = this.#options;
+    const { dispatcher, hasHadWorker } = this.#options;
     const parking = this.#parking;
     const getParkDelayMs = (delayMs: number): number =>
-      delayMs === Infinity || !hasHadWorker()
-        ? Infinity
-        : Math.max(delayMs, writer.upgradeDelayMs);
+      hasHadWorker() ? delayMs : Infinity;
     return [{
       getDelayMs: () => this.#getReturnDelayMs(),
       run: () => this.#write((draft) => this.#returnDueJobs(draft)),
@@ -326,7 +324,7 @@ export class JobMover implements StoreView {
       getDelayMs: () =>
         getParkDelayMs(this.#linger("park", dispatcher.longWaits.size)),
       run: () =>
-        this.#park(async (draft) => {
+        this.#write(async (draft) => {
           await parking.parkLongWaits(draft);
           if (dispatcher.longWaits.size === 0) {
             this.#lingerSinceMs.park = undefined;
@@ -335,7 +333,7 @@ export class JobMover implements StoreView {
     }, {
       getDelayMs: () =>
         getParkDelayMs(this.#hasTooManyBlockedJobs ? 0 : Infinity),
-      run: () => this.#park((draft) => parking.parkBlockedJobs(draft)),
+      run: () => this.#write((draft) => parking.parkBlockedJobs(draft)),
     }, {
       getDelayMs: () => this.#hasObsoleteChains ? 0 : Infinity,
       run: () => this.#releaseChains(),
@@ -492,7 +490,12 @@ export class JobMover implements StoreView {
     const origin = state === "blocked" ? "chain" : "timer";
     dispatcher.add(
       {
-        ...{ offset, attempts, dueMs, isRetry, origin, isInherited },
+        offset,
+        attempts,
+        dueMs,
+        isRetry,
+        origin,
+        isInherited,
         key: queue.isByKey ? job.key : undefined,
         reason: failure?.reason || job.reason,
         appendTimeMs: job.appendTimeMs,
@@ -567,10 +570,6 @@ export class JobMover implements StoreView {
     const releasedMax = isCrowded ? 1 : RELEASED_JOBS_MAX;
     this.#lingerSinceMs.forget = undefined;
     return forgetEndedJobs(draft, { offsets, releasedMax });
-  }
-
-  async #park(plan: (draft: Draft) => Promise<void>): Promise<boolean> {
-    return await this.#options.writer.enable() && await this.#write(plan);
   }
 
   /** Commits a plan, and reports whether it or its write had any effect. */

@@ -255,7 +255,13 @@ export class StoreWrite {
     const copies = this.#copies
       .map(({ offset, index }) => ({ offset, position: basePosition + index }));
     return {
-      ...{ logId, name, epoch, parked, forgotten, outcomes, letterCount },
+      logId,
+      name,
+      epoch,
+      parked,
+      forgotten,
+      outcomes,
+      letterCount,
       summary: { ...summary, version: summary.version + 1 },
       copied: [...this.relocated, ...copies],
       returned: this.returned.map((job) => {

@@ -2,7 +2,6 @@
  * Serializes the writes to the store of one queue. Each write is planned from the
  * committed state alone, so a failure leaves nothing to undo here.
  */
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import type { Clock, Scheduler } from "../../../../core/env.ts";
 import {
   isProglogError,
@@ -17,9 +16,6 @@ import type { JobStore } from "./job_store.ts";
 import { type ChainCache, KeyChains } from "./key_chains.ts";
 import { StoreWrite, type StoreWriteHost } from "./store_write.ts";
 import { type PageCache, Timers } from "./timers.ts";
-
-/** Delay before the feature level is requested again after a rejection. */
-const UPGRADE_RETRY_MS = 5_000;
 
 /** The dependencies of a `StoreWriter`. */
 export interface StoreWriterOptions extends StoreWriteHost {
@@ -51,17 +47,11 @@ export class StoreWriter {
   #isCommitting = false;
   #pendingCount = 0;
   #lastWrite: Promise<unknown> = Promise.resolve();
-  #nextUpgradeAttemptMs = -Infinity;
 
   constructor(options: StoreWriterOptions) {
     this.#options = options;
     this.store = options.store;
     this.#version = options.store.queue.store.summary.version;
-  }
-
-  /** Whether the feature level allows stores. */
-  get isEnabled(): boolean {
-    return this.#options.replica.features.level >= FEATURES.jobStores.level;
   }
 
   /**
@@ -76,26 +66,6 @@ export class StoreWriter {
   /** Whether a write is being planned or committed. */
   get isBusy(): boolean {
     return this.#pendingCount > 0;
-  }
-
-  /** The time until `enable` may succeed, or 0 if it is worth calling now. */
-  get upgradeDelayMs(): number {
-    const nowMs = this.#options.clock.monotonicMs();
-    return this.isEnabled ? 0 : Math.max(0, this.#nextUpgradeAttemptMs - nowMs);
-  }
-
-  /** Reports whether stores can be used, after raising the feature level if possible. */
-  async enable(): Promise<boolean> {
-    if (this.isEnabled || this.upgradeDelayMs > 0) return this.isEnabled;
-    const { replica, clock } = this.#options;
-    try {
-      await replica.featureGate.require(FEATURES.jobStores);
-    } catch (error) {
-      // The level cannot be raised while it is pinned or a member runs an older version.
-      if (!isProglogError(error)) throw error;
-      this.#nextUpgradeAttemptMs = clock.monotonicMs() + UPGRADE_RETRY_MS;
-    }
-    return this.isEnabled;
   }
 
   /**

@@ -145,14 +145,11 @@ export class JobClaims {
     claims: readonly HeldJob[],
     { hasExpired }: Pick<Claimant, "hasExpired">,
   ): Promise<Set<number>> | undefined {
-    const { state, storeWriter } = this.#options;
-    // Only from feature level 15 do failures have entries. Until a worker has expired, no
-    // other worker can have run its jobs.
+    const { state } = this.#options;
+    // Until a worker has expired, no other worker can have run its jobs.
     const needsCheck = ({ outcome }: HeldJob): boolean =>
-      outcome === "done" ||
-      (storeWriter.isEnabled &&
-        (outcome === "dead" ||
-          (hasExpired && (outcome === "retry" || outcome === "postponed"))));
+      outcome === "done" || outcome === "dead" ||
+      (hasExpired && (outcome === "retry" || outcome === "postponed"));
     const checked = claims.filter((claim) =>
       needsCheck(claim) && claim.epoch === state.epoch &&
       !this.#isActive(claim.offset)
@@ -327,12 +324,9 @@ export class JobClaims {
   }
 }
 
-/**
- * Reports whether a worker is known to be running a job that it claims. A worker
- * of version 0.2.0 sends no epoch, and does not report whether it has a result.
- */
-function isRunning({ outcome, epoch }: HeldJob): boolean {
-  return outcome === undefined && epoch !== 0;
+/** Reports whether a worker is still running a job that it claims. */
+function isRunning({ outcome }: HeldJob): boolean {
+  return outcome === undefined;
 }
 
 /** Reports whether a result or an operator has ended the run that a claim names (rule 5). */

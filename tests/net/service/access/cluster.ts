@@ -105,6 +105,14 @@ export class AccessCluster {
   ): Promise<AccessCluster> {
     const world = await ReplicaWorld.create(["a", "b", "c"], options);
     await world.leader();
+    return AccessCluster.serve(world, { ageMaxMs });
+  }
+
+  /** Starts the services of replicas that are open. */
+  static serve(
+    world: ReplicaWorld,
+    { ageMaxMs = Infinity } = {},
+  ): AccessCluster {
     const cluster = new AccessCluster(world);
     cluster.ageMaxMs = ageMaxMs;
     for (const node of world.nodes.values()) {

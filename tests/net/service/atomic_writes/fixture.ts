@@ -36,7 +36,7 @@ export function read(client: ProglogClient, log: string): Promise<string[]> {
 export async function sendJson(
   { cluster }: TopicFixture,
   json,
-  { method = Transactions.method.transactIf, subject = "bob" } = {},
+  { method = Transactions.method.transact, subject = "bob" } = {},
 ) {
   const request = toBinary(method.input, fromJson(method.input, json));
   const response = await cluster.follower.grpcClient(subject)

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
+import { toIdempotencyKey } from "../../../../net/service/atomic_writes/idempotency.ts";
+import { encodeValues } from "../../../core/replica/support/replica_world.ts";
 import { COMPACTED, TOPIC } from "../topic_records/topic_fixture.ts";
 import { read, sendJson, text, withClient } from "./fixture.ts";
 
@@ -18,27 +19,8 @@ function enqueue(client, append, fields = {}) {
   });
 }
 
-function raiseToLedgers({ cluster }) {
-  return cluster.leader.replica.featureGate.require(FEATURES.ledgers);
-}
-
-/** Declares a test for keys in the replicated table, and one for keys in ledgers. */
-function testAtBothLevels(name, test) {
-  Deno.test(`${name}, below level 14`, () => withClient(test));
-  Deno.test(`${name}, at level 14`, () =>
-    withClient(async (client, fixture) => {
-      await raiseToLedgers(fixture);
-      await test(client, fixture);
-      assert.equal(
-        fixture.cluster.leader.group.replica.idempotencyKeys.usage,
-        0,
-      );
-    }));
-}
-
-testAtBothLevels(
-  "idempotencyKey applies one of several concurrent transactions, also after a topic grows",
-  async (client, fixture) => {
+Deno.test("idempotencyKey applies one of several concurrent transactions, also after a topic grows", () =>
+  withClient(async (client, fixture) => {
     const send = () => enqueue(client, { topic: TOPIC });
     const results = await Promise.all([send(), send(), send()]);
     assert.deepEqual(results.map(({ duplicate }) => duplicate).sort(), [
@@ -48,17 +30,16 @@ testAtBothLevels(
     ]);
     await client.topics.grow(TOPIC, 7);
     await fixture.changeLeader();
-    assert.deepEqual(await send(), { ...DUPLICATE, partitions: [] });
+    assert.deepEqual(await send(), { ...results[0], duplicate: true });
+    assert.equal(fixture.cluster.leader.group.replica.idempotencyKeys.usage, 0);
     const records = client.topic(TOPIC).records({
       consistency: "linearizable",
     });
     assert.equal((await Array.fromAsync(records)).length, 1);
-  },
-);
+  }));
 
-testAtBothLevels(
-  "idempotencyKey belongs to its log, whatever the subject, records or name",
-  async (client, fixture) => {
+Deno.test("idempotencyKey belongs to its log, whatever the subject, records or name", () =>
+  withClient(async (client, fixture) => {
     const request = {
       idempotencyKey: "job-1",
       appends: [{ log: "jobs", records: [{ value: btoa("first") }] }],
@@ -66,10 +47,6 @@ testAtBothLevels(
       sequence: 1,
     };
     const send = () => sendJson(fixture, request, { subject: "alice" });
-    await assert.rejects(
-      sendJson(fixture, { ...request, idempotencyKey: null }),
-      /TransactIf requires/,
-    );
     // A producer's retry of its own request is not a duplicate.
     const first = { offsets: [0], duplicate: false };
     assert.deepEqual([await send(), await send()], [first, first]);
@@ -85,12 +62,10 @@ testAtBothLevels(
     assert.deepEqual(await read(client, "renamed"), ["first"]);
     await client.logs.delete("renamed");
     assert.deepEqual(await enqueue(client, { log: "renamed" }), FIRST);
-  },
-);
+  }));
 
-testAtBothLevels(
-  "idempotencyKey is not used up by a failure, and takes precedence over conditions",
-  async (client) => {
+Deno.test("idempotencyKey is not used up by a failure, and takes precedence over conditions", () =>
+  withClient(async (client) => {
     await assert.rejects(enqueue(client, { expectNextOffset: 1 }), {
       code: "conflict",
     });
@@ -107,12 +82,10 @@ testAtBothLevels(
       assert.deepEqual(await enqueue(client, append), FIRST);
       assert.deepEqual(await enqueue(client, append), DUPLICATE);
     }
-  },
-);
+  }));
 
-testAtBothLevels(
-  "idempotencyKey expires after its TTL, which a duplicate does not extend",
-  async (client, fixture) => {
+Deno.test("idempotencyKey expires after its TTL, which a duplicate does not extend", () =>
+  withClient(async (client, fixture) => {
     const send = () => enqueue(client, {}, { idempotencyTtlMs: 2_000 });
     await send();
     await fixture.sleep(1_800);
@@ -123,11 +96,10 @@ testAtBothLevels(
       partitions: [0],
       duplicate: false,
     });
-  },
-);
+  }));
 
-Deno.test("idempotencyKey is validated, and raises the feature level only when it is used", () =>
-  withClient(async (client, { cluster }) => {
+Deno.test("idempotencyKey is validated", () =>
+  withClient(async (client) => {
     for (
       const [fields, pattern] of [
         [{ idempotencyKey: "" }, /1 to 255 bytes, not 0/],
@@ -148,11 +120,8 @@ Deno.test("idempotencyKey is validated, and raises the feature level only when i
       client.transact({ appends, idempotencyTtlMs: 1 }),
       /no idempotency key/,
     );
-    await client.transact({ appends });
-    const { features } = cluster.leader.replica.sections;
-    assert.ok(features.level < 11);
-    await enqueue(client, {}, { idempotencyKey: "k".repeat(255) });
-    assert.equal(features.level, 11);
+    const idempotencyKey = "k".repeat(255);
+    assert.deepEqual(await enqueue(client, {}, { idempotencyKey }), FIRST);
   }));
 
 Deno.test("produce() and topic.produce() append once for each idempotencyKey", () =>
@@ -167,10 +136,9 @@ Deno.test("produce() and topic.produce() append once for each idempotencyKey", (
       count: 2,
       duplicate: false,
     });
-    // At this level, the cluster does not store the partition with the key.
-    assert.deepEqual(await toTopic(), {
+    assert.partialDeepStrictEqual(await toTopic(), {
       firstOffset: 0,
-      offsets: [],
+      offsets: [{ offset: 0 }],
       duplicate: false,
     });
     await fixture.changeLeader();
@@ -239,50 +207,63 @@ Deno.test("a write refuses an option whose guarantee it cannot give", () =>
     assert.deepEqual(await Array.fromAsync(client.records()), []);
   }));
 
-Deno.test("idempotencyKey applies each key once while the feature level rises to that of ledgers", () =>
+Deno.test("idempotencyKey applies each key once among many overlapping requests", () =>
   withClient(async (client, fixture) => {
-    await enqueue(client, { log: "jobs" }, { idempotencyKey: "old" });
     const send = async (index) => {
       await fixture.sleep(index);
       const idempotencyKey = `${Math.floor(index / 8)}`;
-      await enqueue(client, { log: "jobs", records: idempotencyKey }, {
-        idempotencyKey,
-      });
+      await enqueue(
+        client,
+        { log: "jobs", records: idempotencyKey },
+        { idempotencyKey },
+      );
     };
-    const sends = Array.from({ length: 80 }, (_, index) => send(index));
-    await fixture.sleep(20);
-    await raiseToLedgers(fixture);
-    await Promise.all(sends);
-    const { usage } = fixture.cluster.leader.group.replica.idempotencyKeys;
-    assert.ok(usage > 1 && usage < 11, `${usage}`);
     await Promise.all(Array.from({ length: 80 }, (_, index) => send(index)));
-    assert.deepEqual((await read(client, "jobs")).sort(), [..."0123456789a"]);
+    assert.deepEqual((await read(client, "jobs")).sort(), [..."0123456789"]);
   }));
 
-Deno.test("idempotencyKey in the replicated table expires at the level of ledgers, also in an idle cluster", () =>
+/** Appends a record with the key "job-1", and stores that key in the replicated table. */
+async function writeKeyToTable({ cluster }, topic, idempotencyTtlMs) {
+  const { logs, atomicWriter } = cluster.leader.group.replica;
+  const records = encodeValues(["a"]);
+  const empty = { commits: [], jobs: [], producerId: 0n, sequence: 0 };
+  const idempotencyKey = toIdempotencyKey(logs, {
+    ...empty,
+    appends: [{ topic, records }],
+    idempotencyKey: "job-1",
+    idempotencyTtlMs,
+  });
+  await atomicWriter.execute({
+    ...empty,
+    kind: "write",
+    checksum: 0,
+    appends: [{ position: 0, logId: logs.findId(topic), count: 1, records }],
+    idempotencyKey,
+  });
+}
+
+Deno.test("idempotencyKey in the replicated table is recognized until it expires, also in an idle cluster", () =>
   withClient(async (client, fixture) => {
-    const send = () => enqueue(client, {}, { idempotencyTtlMs: 2_000 });
-    await send();
-    await raiseToLedgers(fixture);
+    await writeKeyToTable(fixture, "default", 2_000);
+    const send = (append = {}) => enqueue(client, append);
     assert.deepEqual(await send(), DUPLICATE);
+    assert.deepEqual(await send({ expectLogId: 99 }), DUPLICATE);
     await fixture.sleep(2_100);
-    assert.deepEqual(await send(), {
-      offsets: [1],
-      partitions: [0],
-      duplicate: false,
-    });
-    assert.deepEqual(await send(), {
-      offsets: [1],
-      partitions: [0],
-      duplicate: true,
+    assert.deepEqual(await send(), { ...FIRST, offsets: [1] });
+    assert.deepEqual(await send(), { ...DUPLICATE, offsets: [1] });
+  }));
+
+Deno.test("idempotencyKey in the replicated table reports no partition of a topic that has several", () =>
+  withClient(async (client, fixture) => {
+    await writeKeyToTable(fixture, TOPIC, 60_000);
+    assert.deepEqual(await enqueue(client, { topic: TOPIC }), {
+      ...DUPLICATE,
+      partitions: [],
     });
   }));
 
 Deno.test("a write and its duplicate report the partition of the first record", () =>
   withClient(async (client, fixture) => {
-    await fixture.cluster.leader.replica.featureGate.require(
-      FEATURES.resultPartitions,
-    );
     const topic = client.topic(TOPIC);
     const positions = new Map();
     for (const key of "abcdef") {
@@ -292,9 +273,10 @@ Deno.test("a write and its duplicate report the partition of the first record", 
       });
       assert.equal(partitions[0], 0);
       positions.set(key, { partition: partitions[1], offset: offsets[1] });
-      const keyed = await topic.produce({ key, value: key + key }, {
-        idempotencyKey: key,
-      });
+      const keyed = await topic.produce(
+        { key, value: key + key },
+        { idempotencyKey: key },
+      );
       positions.set(key + key, keyed.offsets[0]);
     }
     const stored = (await Array.fromAsync(topic.records()))

@@ -3,14 +3,12 @@ import assert from "node:assert/strict";
 import { encodeSettingsChange } from "../../../../core/cluster/named_settings.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { ProglogClient } from "../../../../net/client/client.ts";
-import { Transactions } from "../../../../net/rpc/gen/proglog/v1/transactions_pb.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { createPolicy } from "../access/permissions.ts";
 import { TOPIC } from "../topic_records/topic_fixture.ts";
 import { read, sendJson, withClient } from "./fixture.ts";
 
 const HOUR_MS = 3_600_000;
-const method = Transactions.method.transactJobsWithOptions;
 
 /** Returns a client whose transactions pass through `intercept(send, path)`. */
 function connect({ cluster }, intercept, subject = "bob") {
@@ -63,7 +61,6 @@ const toAdded = (results) => results.map(({ added }) => added);
 Deno.test("tryAdd() reports which call has added an ID, also after a lost response", () =>
   withClient(async (client, fixture) => {
     await client.queue("jobs").add(0, { id: "old" });
-    assert.equal(fixture.cluster.leader.replica.sections.features.level, 14);
     await using lossy = connectLossy(fixture, () => fixture.changeLeader());
     const queue = lossy.queue("jobs");
     await queue.open();
@@ -200,7 +197,7 @@ Deno.test("add() with replace does not undo a later replacement when it is sent 
     ]);
   }));
 
-Deno.test("TransactJobsWithOptions completes an interrupted cancellation in a retry, or in the next replacement", () =>
+Deno.test("Transact completes an interrupted cancellation in a retry, or in the next replacement", () =>
   withClient(async (client, fixture) => {
     const replace = (token) => {
       const newJobs = [{
@@ -210,7 +207,7 @@ Deno.test("TransactJobsWithOptions completes an interrupted cancellation in a re
         record: { value: btoa("x") },
       }];
       const request = { appends: [{ topic: "jobs", newJobs }] };
-      return sendJson(fixture, request, { method });
+      return sendJson(fixture, request);
     };
     await client.queue("jobs").add(0, { id: "a" });
     const { replica, consumers } = fixture.cluster.leader.group;
@@ -240,7 +237,7 @@ Deno.test("TransactJobsWithOptions completes an interrupted cancellation in a re
     ]);
   }));
 
-Deno.test("TransactJobsWithOptions keeps the job of a producer's request that arrives twice at once", () =>
+Deno.test("Transact keeps the job of a producer's request that arrives twice at once", () =>
   withClient(async (client, fixture) => {
     await client.queue("jobs").add(0, { id: "a" });
     const newJobs = [{ id: "a", replace: true, record: { value: btoa("1") } }];
@@ -249,7 +246,7 @@ Deno.test("TransactJobsWithOptions keeps the job of a producer's request that ar
       producerId: 1,
       sequence: 1,
     };
-    await Promise.all([1, 2].map(() => sendJson(fixture, request, { method })));
+    await Promise.all([1, 2].map(() => sendJson(fixture, request)));
     assert.deepEqual(await read(client, "jobs"), ["0", "1"]);
     assert.deepEqual(await listStates(client, 2), ["canceled", "ready"]);
   }));
@@ -284,7 +281,6 @@ Deno.test("add() with replace needs the permission to cancel in every queue, and
     assert.equal(plain.value, "b");
     assert.equal(replacing.reason.code, "permission_denied");
     assert.match(replacing.reason.message, /audit/);
-    assert.equal(fixture.cluster.leader.replica.sections.features.level, 14);
     await client.cursors.delete({ log: "jobs", cursor: "audit" });
     await queue.add(3, { id: "a", replace: true });
     assert.deepEqual(await listStates(client, 3), [
@@ -294,27 +290,23 @@ Deno.test("add() with replace needs the permission to cancel in every queue, and
     ]);
   }));
 
-Deno.test("add() sends the options that an older agent would ignore with another method", () =>
+Deno.test("add() combines calls with and without options", () =>
   withClient(async (_client, fixture) => {
-    const methods = [];
-    await using client = connect(fixture, (send, path) => {
-      methods.push(path.split("/").at(-1));
+    let requestCount = 0;
+    await using client = connect(fixture, (send) => {
+      requestCount += 1;
       return send();
     });
     const queue = client.queue("jobs");
     await queue.open();
-    await queue.add(0);
-    methods.length = 0;
     await Promise.all([
-      queue.add(1, { delayMs: 1, replace: false }),
-      queue.add(2, { dueMs: 0 }),
-      queue.add(3, { id: "a", replace: true }),
+      queue.add(1),
+      queue.add(2, { delayMs: 1 }),
+      queue.add(3, { dueMs: 0 }),
       queue.tryAdd(4),
     ]);
-    assert.deepEqual(methods, [
-      "TransactJobs",
-      ...Array(3).fill("TransactJobsWithOptions"),
-    ]);
+    assert.ok(requestCount <= 2, `${requestCount} requests`);
+    assert.deepEqual(await read(client, "jobs"), ["1", "2", "3", "4"]);
   }));
 
 Deno.test("add() with dueMs makes a job due at that time, which get() shows", () =>
@@ -350,16 +342,16 @@ Deno.test("add() with dueMs makes a job due at that time, which get() shows", ()
         message,
       });
     }
-    const newJobs = [{ id: "a", dueMs, record: { value: btoa("x") } }];
-    const send = (method) =>
-      sendJson(fixture, { appends: [{ topic: "jobs", newJobs }] }, { method });
+    const newJobs = [{
+      id: "a",
+      dueMs,
+      delayMs: 1,
+      record: { value: btoa("x") },
+    }];
     await assert.rejects(
-      send(Transactions.method.transactJobs),
-      /require the method TransactJobsWithOptions/,
+      sendJson(fixture, { appends: [{ topic: "jobs", newJobs }] }),
+      { code: "invalid_argument", message: /both a delay and a due time/ },
     );
-    newJobs[0].delayMs = 1;
-    await assert.rejects(send(method), /both a delay and a due time/);
-    assert.equal(fixture.cluster.leader.replica.sections.features.level, 14);
   }));
 
 Deno.test("add() refuses a delay only for a queue that ignores it", () =>

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { Transactions } from "../../../../net/rpc/gen/proglog/v1/transactions_pb.ts";
 import {
   COMPACTED,
   TOPIC,
@@ -255,7 +254,7 @@ Deno.test("expectKeys keeps a key in the partitions that hold it", () =>
     }
   }));
 
-Deno.test("TransactIf gives the retry of a conditional write its original result", () =>
+Deno.test("Transact gives the retry of a conditional write its original result", () =>
   withTopic(1, async (_, fixture) => {
     const key = btoa("k");
     const appends = [{
@@ -272,10 +271,6 @@ Deno.test("TransactIf gives the retry of a conditional write its original result
       Array(3).fill({ offsets: [0], duplicate: false }),
     );
     await assert.rejects(sendJson(fixture, { appends }), CHANGED);
-    await assert.rejects(
-      sendJson(fixture, { appends }, { method: Transactions.method.transact }),
-      /require the method TransactIf/,
-    );
   }));
 
 Deno.test("expectKeys rejects invalid conditions, and accepts 100", () =>

@@ -7,7 +7,7 @@ import { findLiveJob } from "../../../../net/service/queues/outcomes/job_entries
 import { TOPIC } from "../topic_records/topic_fixture.ts";
 import { read, sendJson, text, withClient } from "./fixture.ts";
 
-const method = Transactions.method.transactJobs;
+const method = Transactions.method.transact;
 const { signal } = new AbortController();
 
 function job(id, fields = {}) {
@@ -19,7 +19,7 @@ function add(fixture, newJobs, { topic = "jobs", ...fields } = {}) {
   return sendJson(fixture, request, { method });
 }
 
-Deno.test("TransactJobs adds each ID once, across requests, leaders and a rename", () =>
+Deno.test("Transact adds each ID once, across requests, leaders and a rename", () =>
   withClient(async (client, fixture) => {
     const first = await add(fixture, [job("a"), job("b"), job("a")]);
     assert.deepEqual(first, { offsets: [0], duplicate: false });
@@ -39,7 +39,7 @@ Deno.test("TransactJobs adds each ID once, across requests, leaders and a rename
     assert.deepEqual(fresh, first);
   }));
 
-Deno.test("TransactJobs stores the position of each job, and sets its headers", () =>
+Deno.test("Transact stores the position of each job, and sets its headers", () =>
   withClient(async (client, fixture) => {
     const forged = [{ name: "proglog-job-id", value: btoa("other") }];
     const ids = [..."abcdefgh"];
@@ -70,16 +70,24 @@ Deno.test("TransactJobs stores the position of each job, and sets its headers", 
     assert.equal(logIds.size, 3);
   }));
 
-Deno.test("TransactJobs registers no ID if its transaction fails, and applies the rest if an ID exists", () =>
+Deno.test("Transact registers no ID if its transaction fails, and applies the rest if an ID exists", () =>
   withClient(async (client, fixture) => {
     const send = (expectNextOffset, fields = {}) =>
-      sendJson(fixture, {
-        appends: [
-          { log: "default", expectNextOffset, records: [{ value: btoa("x") }] },
-          { topic: "jobs", newJobs: [job("a")] },
-        ],
-        ...fields,
-      }, { method });
+      sendJson(
+        fixture,
+        {
+          appends: [
+            {
+              log: "default",
+              expectNextOffset,
+              records: [{ value: btoa("x") }],
+            },
+            { topic: "jobs", newJobs: [job("a")] },
+          ],
+          ...fields,
+        },
+        { method },
+      );
     await assert.rejects(send(5), { code: "conflict" });
     assert.equal((await send(0)).existingIds, undefined);
     const producer = { producerId: 1, sequence: 1 };
@@ -89,7 +97,7 @@ Deno.test("TransactJobs registers no ID if its transaction fails, and applies th
     assert.deepEqual(await read(client, "jobs"), ["a"]);
   }));
 
-Deno.test("TransactJobs rejects malformed jobs before it raises the feature level", () =>
+Deno.test("Transact rejects malformed jobs", () =>
   withClient(async (_client, fixture) => {
     const many = Array.from({ length: 1_001 }, (_, index) => job(`${index}`));
     for (
@@ -101,17 +109,11 @@ Deno.test("TransactJobs rejects malformed jobs before it raises the feature leve
         [many, /1001 new jobs: the limit is 1000/],
         [[job("a")], /require a topic/, { topic: "" }],
         [[job("a")], /no topic "orders\/1"/, { topic: "orders/1" }],
-        [[], /TransactJobs requires new_jobs/],
       ]
     ) await assert.rejects(add(fixture, newJobs, fields), pattern);
-    await assert.rejects(
-      sendJson(fixture, { appends: [{ topic: "jobs", newJobs: [job("a")] }] }),
-      /require the method TransactJobs/,
-    );
-    assert.ok(fixture.cluster.leader.replica.sections.features.level < 14);
   }));
 
-Deno.test("TransactJobs stores a result together with the completion and the appends", () =>
+Deno.test("Transact stores a result together with the completion and the appends", () =>
   withClient(async (client, { cluster }) => {
     const queue = client.queue("jobs");
     await queue.add("input", { id: "a" });

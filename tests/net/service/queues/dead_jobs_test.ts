@@ -38,14 +38,31 @@ async function expireEntries({ cluster }) {
   };
 }
 
-/** The feature levels with and without stores and death entries. */
-const LEVELS = [15, 14];
+/**
+ * Makes a job dead as stored data may have it: with a letter that was appended on its
+ * own, and so without a death entry.
+ */
+async function addUnindexedDeadJob(client, id, { cluster }) {
+  await client.queue("jobs").open();
+  const { replica, consumers } = cluster.leader.group;
+  const ref = { logId: replica.logs.findId("jobs"), name: QUEUE.queue };
+  const state = replica.queues.get(ref);
+  const { storeWriter } = consumers.queues.open(state);
+  storeWriter.run = () => Promise.resolve([]);
+  await addDeadJob(client, id);
+  delete storeWriter.run;
+  assert.equal(state.store.indexedLetterCount, 0);
+}
 
-for (const level of LEVELS) {
-  Deno.test(`retry() makes a dead delayed job due now, at feature level ${level}`, () =>
-    withClient(async (client) => {
-      await client.pinFeatureLevel(level);
-      await addDeadJob(client, "a");
+for (
+  const [title, addDead] of Object.entries({
+    "with a death entry": addDeadJob,
+    "without a death entry": addUnindexedDeadJob,
+  })
+) {
+  Deno.test(`retry() makes a dead delayed job due now, ${title}`, () =>
+    withClient(async (client, fixture) => {
+      await addDead(client, "a", fixture);
       const queue = client.queue("jobs");
       assert.equal(await queue.retry("a"), true);
       assert.equal((await queue.get("a")).state, "ready");
@@ -54,20 +71,21 @@ for (const level of LEVELS) {
       await worker.close();
     }));
 
-  Deno.test(`get() and retry() find a job for as long as it is dead, at feature level ${level}`, () =>
+  Deno.test(`get() and retry() find a job for as long as it is dead, ${title}`, () =>
     withClient(async (client, fixture) => {
-      await client.pinFeatureLevel(level);
-      await addDeadJob(client, "discarded");
+      await addDead(client, "discarded", fixture);
       await client.queues.discardJobs({
         ...QUEUE,
         ids: ["discarded"],
         state: "dead",
       });
-      await addDeadJob(client, "a");
+      await addDead(client, "a", fixture);
       await expireEntries(fixture);
       const queue = client.queue("jobs");
       assert.equal((await queue.get("a"))?.state, "dead");
-      if (level === 15) assert.equal(await queue.get("discarded"), undefined);
+      if (addDead === addDeadJob) {
+        assert.equal(await queue.get("discarded"), undefined);
+      }
       assert.equal(await queue.retry("a"), true);
       assert.equal((await queue.get("a")).state, "ready");
     }));

@@ -137,7 +137,7 @@ Deno.test("the dead-letter log of a queue is never compacted", () =>
     );
   }));
 
-Deno.test("an overlong dead-letter log of version 0.2.0 can be listed and renamed", async () => {
+Deno.test("a stored dead-letter log with an overlong name can be listed and renamed", async () => {
   const { log: replica, time } = await makeLogService();
   const group = toGroupReplica(replica, {
     bytesMax: undefined,

@@ -2,12 +2,7 @@
 import assert from "node:assert/strict";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { toProposal } from "../../../../net/service/records/produce.ts";
-import {
-  type Fixture,
-  formatJobs,
-  testQueue,
-  WITHOUT_STORE,
-} from "./queue_fixture.ts";
+import { type Fixture, formatJobs, testQueue } from "./queue_fixture.ts";
 
 const utf8 = new TextEncoder();
 
@@ -54,7 +49,6 @@ for (
   const [name, settings] of Object.entries({
     "a queue": {},
     "a queue with order by key": { isByKey: true },
-    "a queue without a store": WITHOUT_STORE,
   })
 ) {
   testQueue(

@@ -80,15 +80,15 @@ for (const outcome of ["retry", "postponed"]) {
 }
 
 for (
-  const [outcome, verdict] of [["retry", "lost"], ["done", "lost"], [
-    "dead",
-    "settled",
-  ]]
+  const [outcome, verdict] of [
+    ["retry", "lost"],
+    ["done", "lost"],
+    ["dead", "settled"],
+  ]
 ) {
   testQueue(
     `a late claim that a job is dead is ${verdict} after the result "${outcome}"`,
     async (f) => {
-      await f.time.settled(f.queue.storeWriter.enable());
       await f.add(1);
       const { jobs } = await f.join("a", { kind: "poll" });
       await f.time.run(3 * LEASE_MS);
@@ -126,7 +126,6 @@ for (const [title, [claim, verdict]] of Object.entries(LATE_CLAIMS)) {
   testQueue(
     `a late claim with ${title} is ${verdict} after another worker's success`,
     async (f) => {
-      await f.time.settled(f.queue.storeWriter.enable());
       await f.add(1);
       const { jobs } = await f.join("a", { kind: "poll" });
       await f.time.run(3 * LEASE_MS);
@@ -141,7 +140,6 @@ for (const [title, [claim, verdict]] of Object.entries(LATE_CLAIMS)) {
 testQueue(
   "a late claim of a failure that was committed is settled after a later success",
   async (f) => {
-    await f.time.settled(f.queue.storeWriter.enable());
     await f.add(1);
     const { jobs } = await f.join("a", { kind: "poll" });
     await f.settle("a", jobs, "retry", { retryAfterMs: 0 });

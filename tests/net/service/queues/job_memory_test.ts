@@ -11,20 +11,11 @@ import {
   formatJobs,
   QUEUE,
   testQueue,
-  WITHOUT_STORE,
 } from "./queue_fixture.ts";
+import { countWaiting, MOVE_MS } from "./store/store_fixture.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 const BY_KEY = { isByKey: true };
-
-/** Tests a queue that defers its jobs, and one that parks them. */
-function testBothLevels(name, test, settings = {}) {
-  testQueue(`${name}, without a store`, test, {
-    ...settings,
-    ...WITHOUT_STORE,
-  });
-  testQueue(`${name}, with a store`, test, settings);
-}
 
 /** Starts a leader with memory for `count` jobs. The result returns the used fraction. */
 function leadWithMemory(fixture: Fixture, count: number): () => number {
@@ -57,11 +48,10 @@ testQueue(
       const getUsage = leadWithMemory(fixture, 400);
       for (const name of ["a", "b", "c"]) {
         const queue = await openQueue(fixture, { name });
-        assert.deepEqual([
-          queue.firstReady?.offset,
-          queue.delayedCount,
-          queue.isAtLimit,
-        ], [3_000, 3_000, false]);
+        assert.deepEqual(
+          [queue.firstReady?.offset, queue.delayedCount, queue.isAtLimit],
+          [3_000, 3_000, false],
+        );
       }
       assert.ok(getUsage() > 0 && getUsage() < 0.3, `${getUsage()}`);
       fixture.queues.close();
@@ -70,7 +60,44 @@ testQueue(
   },
 );
 
-testBothLevels("delayed jobs run once and on time", async (fixture) => {
+testQueue(
+  "waiting jobs stay on the main line until a worker connects, and then move to the store",
+  async (fixture) => {
+    const { time } = fixture;
+    leadWithMemory(fixture, 40);
+    await fixture.add(100, { delayMs: DAY_MS });
+    await time.settled(fixture.queue.waitForScan());
+    await time.run(MOVE_MS);
+    const observe = () => [
+      fixture.stats.delayed,
+      countWaiting(fixture),
+      fixture.state.finished.floor,
+    ];
+    assert.deepEqual(observe(), [100, 0, 0]);
+    await fixture.join("w");
+    await time.run(MOVE_MS);
+    assert.deepEqual(observe(), [100, 100, 100]);
+  },
+);
+
+testQueue(
+  "deferred jobs become ready without a worker, each once",
+  async (fixture) => {
+    const { time } = fixture;
+    leadWithMemory(fixture, 40);
+    await fixture.add(20, { delayMs: DAY_MS });
+    await fixture.add(1, { delayMs: 200_000 });
+    await fixture.add(1, { delayMs: 2_000 });
+    await time.settled(fixture.queue.waitForScan());
+    await time.run(3_100);
+    assert.deepEqual(
+      [fixture.queue.firstReady?.offset, fixture.stats.delayed],
+      [21, 21],
+    );
+  },
+);
+
+testQueue("delayed jobs run once and on time", async (fixture) => {
   const { time } = fixture;
   const random = new SeededRandom(SEED);
   const getUsage = leadWithMemory(fixture, 400);
@@ -96,14 +123,13 @@ testBothLevels("delayed jobs run once and on time", async (fixture) => {
     }
     assert.deepEqual(await fixture.settle("w", jobs, "done"), []);
   }
-  assert.deepEqual([done.size, fixture.stats.delayed, getUsage()], [
-    3_000,
-    0,
-    0,
-  ]);
+  assert.deepEqual(
+    [done.size, fixture.stats.delayed, getUsage()],
+    [3_000, 0, 0],
+  );
 });
 
-testBothLevels(
+testQueue(
   "delayed jobs that become due together are loaded gradually",
   async (fixture) => {
     const getUsage = leadWithMemory(fixture, 400);
@@ -119,7 +145,7 @@ testBothLevels(
   },
 );
 
-testBothLevels(
+testQueue(
   "a delayed job does not overtake an earlier one with the same key",
   async (fixture) => {
     leadWithMemory(fixture, 16);
@@ -146,11 +172,14 @@ testQueue("a sweep does not assign a running job again", async (fixture) => {
   await fixture.add(1, { delayMs: 2_000 });
   const worker = await fixture.join("w", { capacity: 10 });
   await fixture.time.run(2_100);
-  assert.deepEqual([formatJobs(worker), fixture.stats.delayed], [[
-    "20/1",
-    "21/1",
-  ], 20]);
-}, WITHOUT_STORE);
+  assert.deepEqual(
+    [formatJobs(worker), fixture.stats.delayed],
+    [[
+      "20/1",
+      "21/1",
+    ], 20],
+  );
+});
 
 testQueue(
   "queues at the memory limit do not starve another, and continue when memory is free",
@@ -167,10 +196,10 @@ testQueue(
       full.push({ queue, worker: await fixture.join("w", { capacity: 2 }) });
     }
     const last = full.pop();
-    assert.deepEqual([formatJobs(last.worker), last.queue.isAtLimit], [
-      ["0/1"],
-      true,
-    ]);
+    assert.deepEqual(
+      [formatJobs(last.worker), last.queue.isAtLimit],
+      [["0/1"], true],
+    );
     assert.ok(getUsage() <= 1);
     fixture.queue = fixture.queues.open(fixture.state);
     const worker = await fixture.join("w");
@@ -178,12 +207,14 @@ testQueue(
     assert.deepEqual(formatJobs(worker), ["0/1", "1/1"]);
     for (const { queue } of full) fixture.queues.restart(queue.state);
     await fixture.time.run(1_100);
-    assert.deepEqual([formatJobs(last.worker), last.queue.isAtLimit], [[
-      "0/1",
-      "300/1",
-    ], false]);
+    assert.deepEqual(
+      [formatJobs(last.worker), last.queue.isAtLimit],
+      [[
+        "0/1",
+        "300/1",
+      ], false],
+    );
   },
-  WITHOUT_STORE,
 );
 
 testQueue(
@@ -192,27 +223,26 @@ testQueue(
     const { time, log } = fixture;
     leadWithMemory(fixture, 40);
     await fixture.add(100, { delayMs: DAY_MS });
-    const worker = await fixture.join("w");
+    await time.settled(fixture.queue.waitForScan());
     await time.settled(
-      fixture.queue.applyOperatorResults([{ offset: 70, outcome: "released" }, {
-        offset: 80,
-        outcome: "dead",
-      }]),
+      fixture.queue.applyOperatorResults([
+        { offset: 70, outcome: "released" },
+        { offset: 80, outcome: "dead" },
+      ]),
     );
     await time.run(1_100);
-    assert.deepEqual([formatJobs(worker), fixture.stats.delayed], [
-      ["70/1"],
-      98,
-    ]);
+    assert.deepEqual(
+      [fixture.queue.firstReady?.offset, fixture.stats.delayed],
+      [70, 98],
+    );
     await time.settled(log.trim(50));
     await time.run(1_500);
-    assert.deepEqual([fixture.state.deletedCount, fixture.stats.delayed], [
-      50,
-      48,
-    ]);
+    assert.deepEqual(
+      [fixture.state.deletedCount, fixture.stats.delayed],
+      [50, 48],
+    );
     assert.ok(fixture.queue.estimateDueMs(50) > time.wallMs());
   },
-  WITHOUT_STORE,
 );
 
 testQueue(
@@ -220,12 +250,12 @@ testQueue(
   async (fixture) => {
     leadWithMemory(fixture, 40);
     await fixture.add(100, { delayMs: 5_000 });
+    await fixture.time.settled(fixture.queue.waitForScan());
     const holding = [{ offset: 90, attempt: 1, epoch: fixture.state.epoch }];
     const worker = await fixture.join("w", { holding });
     assert.deepEqual(worker.claims.lost, []);
     assert.deepEqual(await fixture.settle("w", holding, "done"), []);
   },
-  WITHOUT_STORE,
 );
 
 testQueue(

@@ -1,6 +1,7 @@
 /** Tests job IDs and results through the RPCs, on three replicas in virtual time. */
 import assert from "node:assert/strict";
 import { fromBinary, fromJson, toBinary, toJson } from "@bufbuild/protobuf";
+import { ProglogError } from "../../../../core/errors.ts";
 import { JOB_ID_HEADER } from "../../../../core/log/record/job_headers.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { asProglogError } from "../../../../net/rpc/error_status.ts";
@@ -48,7 +49,7 @@ async function send(cluster, name, json, subject = "bob") {
 }
 
 /** Runs a test on a topic with a queue. Jobs go to the second partition by default. */
-function withQueue(test, { levelPin = undefined } = {}) {
+function withQueue(test) {
   return withClient(async (client, fixture) => {
     const { cluster } = fixture;
     const call = (...request) => send(cluster, ...request);
@@ -90,7 +91,6 @@ function withQueue(test, { levelPin = undefined } = {}) {
         isTopic: true,
         limits,
       });
-    if (levelPin) await cluster.leader.group.replica.featureGate.pin(levelPin);
     await open({});
     await test({
       client,
@@ -254,11 +254,10 @@ Deno.test("DiscardJobs with drop cancels the open jobs of several partitions by 
     await settle([{ ...running, ...done("late") }]);
     for (const id of ["running", "ready"]) {
       const { state, isCanceled, result } = await get(id);
-      assert.deepEqual([state, isCanceled, result], [
-        "JOB_STATE_DONE",
-        true,
-        undefined,
-      ]);
+      assert.deepEqual(
+        [state, isCanceled, result],
+        ["JOB_STATE_DONE", true, undefined],
+      );
     }
     assert.equal((await get("dead")).state, "JOB_STATE_DEAD");
     await rejectsWith(change("retryJobs", ids, { offsets: [1] }), {
@@ -266,7 +265,7 @@ Deno.test("DiscardJobs with drop cancels the open jobs of several partitions by 
     });
   }));
 
-Deno.test("RequeueLetters moves an ID below feature level 15, but not to a record that only has its header", () =>
+Deno.test("RequeueLetters moves an ID with a job that it appends, but not to a record that only has its header", () =>
   withQueue(async ({ client, call, add, work, get }) => {
     await add(["a"]);
     await client.produce([toRecord("a")], { log: LOG });
@@ -274,13 +273,15 @@ Deno.test("RequeueLetters moves an ID below feature level 15, but not to a recor
     const copy = await get("", { log: LOG, offset: 1, waitMs: 60_000 });
     assert.equal(copy.id, undefined);
     assert.equal((await get("", { log: LOG, offset: 0 })).id, "a");
+    // No store takes the jobs of a queue that has been deleted, so they are appended.
+    await client.cursors.delete({ log: LOG, cursor: queue });
     await call("requeueLetters", { log: LOG });
+    await client.queues.put({ log: LOG, queue, start: "earliest" });
     assert.partialDeepStrictEqual(await get("a"), {
       offset: "2",
       state: "JOB_STATE_READY",
-      reason: "real",
     });
-  }, { levelPin: 14 }));
+  }));
 
 Deno.test("ListJobs lists the results of a partition, newest first, until they expire", () =>
   withQueue(async ({ fixture, call, add, work, get, open }) => {
@@ -328,9 +329,10 @@ Deno.test("results need the permission to consume, and a cancellation that to ma
     }
   }));
 
-Deno.test("a result that a pinned feature level forbids makes its job dead", () =>
+Deno.test("a result whose ledger does not fit into the table of logs makes its job dead", () =>
   withClient(async (client, { cluster }) => {
-    await client.pinFeatureLevel(13);
+    cluster.leader.group.ledgers.create = () =>
+      Promise.reject(new ProglogError("too_large", "the table is full"));
     await client.produce(["a"], { log: TOPIC });
     const ref = { log: TOPIC, queue };
     await send(cluster, "takeJobs", {
@@ -342,7 +344,7 @@ Deno.test("a result that a pinned feature level forbids makes its job dead", () 
     await send(cluster, "settleJobs", { ...ref, worker: "w", results });
     const { state, reason } = await send(cluster, "getJob", ref);
     assert.equal(state, "JOB_STATE_DEAD");
-    assert.match(reason, /^Cannot store the result: .* pinned at level 13/);
+    assert.match(reason, /^Cannot store the result: the table is full/);
   }));
 
 Deno.test("GetJob omits the original data of a job that has succeeded with corrected data", () =>

@@ -2,18 +2,13 @@
 import assert from "node:assert/strict";
 import { whenWarm } from "../../../../core/cold_read.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../../core/limits.ts";
-import {
-  DAY_MS,
-  formatJobs,
-  testQueue,
-  WITHOUT_STORE,
-} from "./queue_fixture.ts";
+import { DAY_MS, formatJobs, testQueue } from "./queue_fixture.ts";
 
 for (
-  const [name, waiting] of [["delayed jobs", { delayMs: DAY_MS }], [
-    "jobs of one key",
-    { key: "hot" },
-  ]]
+  const [name, waiting] of [
+    ["delayed jobs", { delayMs: DAY_MS }],
+    ["jobs of one key", { key: "hot" }],
+  ]
 ) {
   testQueue(
     `100,000 ${name} do not block other jobs, and are read in small steps`,
@@ -60,7 +55,7 @@ testQueue(
     await fixture.settle("w", worker.jobs, "done");
     assert.deepEqual(formatJobs(worker), ["0/1", "1/1"]);
   },
-  { isByKey: true, ...WITHOUT_STORE },
+  { isByKey: true },
 );
 
 testQueue(
@@ -75,7 +70,6 @@ testQueue(
     await fixture.time.run(61_000);
     assert.deepEqual(formatJobs(worker), [`${count}/1`, "0/1"]);
   },
-  WITHOUT_STORE,
 );
 
 testQueue(

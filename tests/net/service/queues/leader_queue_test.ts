@@ -89,10 +89,10 @@ testQueue(
       capacity: 2,
       holding: [first.jobs[1]],
     });
-    assert.deepEqual([formatJobs(second), second.jobs[0].isRedelivered], [
-      ["0/1"],
-      true,
-    ]);
+    assert.deepEqual(
+      [formatJobs(second), second.jobs[0].isRedelivered],
+      [["0/1"], true],
+    );
   },
 );
 
@@ -207,13 +207,16 @@ testQueue(
     await fixture.add(1);
     const other = await fixture.join("other");
     await fixture.time.run(LEASE_MS - 100);
-    assert.deepEqual([worker.ended, formatJobs(worker), formatJobs(other)], [
-      undefined,
+    assert.deepEqual(
+      [worker.ended, formatJobs(worker), formatJobs(other)],
       [
-        "0/1",
+        undefined,
+        [
+          "0/1",
+        ],
+        [],
       ],
-      [],
-    ]);
+    );
   },
 );
 
@@ -311,20 +314,19 @@ testQueue(
     await fixture.add(2);
     const worker = await fixture.join("w", { capacity: 2 });
     const [first, second] = worker.jobs;
-    const decisions = [{ ...first, outcome: "dead" }, {
-      ...second,
-      outcome: "released",
-    }];
+    const decisions = [
+      { ...first, outcome: "dead" },
+      { ...second, outcome: "released" },
+    ];
     assert.deepEqual(
       await fixture.time.settled(fixture.queue.applyOperatorResults(decisions)),
       [],
     );
     await fixture.time.run(100);
-    assert.deepEqual([worker.revoked, formatJobs(worker)], [[0, 1], [
-      "0/1",
-      "1/1",
-      "1/1",
-    ]]);
+    assert.deepEqual(
+      [worker.revoked, formatJobs(worker)],
+      [[0, 1], ["0/1", "1/1", "1/1"]],
+    );
     assert.equal(fixture.state.deadLetterCount, 1);
   },
 );
@@ -343,25 +345,6 @@ testQueue(
     const { reason, dueMs } = fixture.state.failed.get(0);
     assert.equal(reason, "é".repeat(127));
     assert.ok(dueMs > fixture.time.wallMs() + 29 * DAY_MS);
-    assert.equal(fixture.group.features.level, 3);
-  },
-);
-
-testQueue(
-  "a cluster that is pinned at level 2 retries jobs without storing reasons",
-  async (fixture) => {
-    await fixture.time.settled(fixture.group.featureGate.pin(2));
-    await fixture.add(1);
-    const worker = await fixture.join("w");
-    await fixture.settle("w", worker.jobs, "retry", {
-      retryAfterMs: 0,
-      reason: "no",
-    });
-    assert.deepEqual(formatJobs(worker), ["0/1", "0/2"]);
-    assert.deepEqual(
-      [fixture.state.failed.get(0).reason, fixture.group.features.level],
-      ["", 2],
-    );
   },
 );
 
@@ -392,10 +375,10 @@ testQueue(
     await fixture.time.run(100);
     assert.deepEqual(formatJobs(worker), ["1/1", "5000/1"]);
     fixture.lead();
-    assert.deepEqual([fixture.state.finished.floor, fixture.stats.deleted], [
-      5_000,
-      4_999,
-    ]);
+    assert.deepEqual(
+      [fixture.state.finished.floor, fixture.stats.deleted],
+      [5_000, 4_999],
+    );
   },
 );
 
@@ -419,10 +402,10 @@ testQueue(
     const worker = await fixture.join("w");
     await fixture.add(7);
     const read = fixture.log.read.bind(fixture.log);
-    const lost = [{ fromOffset: 1, endOffset: 2 }, {
-      fromOffset: 3,
-      endOffset: 9,
-    }];
+    const lost = [
+      { fromOffset: 1, endOffset: 2 },
+      { fromOffset: 3, endOffset: 9 },
+    ];
     fixture.log.read = (request) => {
       const range = lost.find(({ endOffset }) => endOffset > request.offset);
       if (range === undefined) return read(request);
@@ -443,7 +426,6 @@ testQueue(
 testQueue(
   "a job is redelivered after an election, even if its worker had left",
   async (f) => {
-    await f.time.settled(f.queue.storeWriter.enable());
     const first = await f.join("a");
     await f.add(1);
     await f.time.run(100);
@@ -464,7 +446,6 @@ testQueue(
 testQueue(
   "a claimed success is settled only if the job was neither canceled nor dead",
   async (f) => {
-    await f.time.settled(f.queue.storeWriter.enable());
     await f.add(3);
     const { jobs } = await f.join("w", { capacity: 3 });
     await f.time.run(100);

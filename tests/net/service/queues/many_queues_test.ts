@@ -1,15 +1,8 @@
 /** Tests the limit on queues, and the cost of operations when there are many. */
 import assert from "node:assert/strict";
 import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import { getLevelVersion } from "../../../../core/cluster/features/feature_levels.ts";
-import { createRaiseLevelCommand } from "../../../../core/cluster/features/feature_state.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
-import {
-  CURSORS,
-  FEATURE_LEVEL,
-} from "../../../../core/cluster/section_tags.ts";
-import { Sections } from "../../../../core/cluster/sections.ts";
-import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
+import { CURSORS } from "../../../../core/cluster/section_tags.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 import { call } from "../../../support/queue_fixture.ts";
 import { TurnMeter } from "../../agent/support/turn_meter.ts";
@@ -22,28 +15,6 @@ function createQueue({ queues }, ref) {
   const command = { kind: "open", offset: 0, createdBy: "", ...ref };
   return queues.execute(encodeQueueCommand(command), ENTRY).ok;
 }
-
-Deno.test("the capacity of the table of queues grows at feature level 14", () => {
-  const sections = new Sections({});
-  const raise = (level) => {
-    const { bytes } = createRaiseLevelCommand(getLevelVersion(level));
-    assert.ok(sections.get(FEATURE_LEVEL).execute(bytes, ENTRY).ok);
-  };
-  const create = () =>
-    createQueue(sections, {
-      logId: DEFAULT_LOG_ID,
-      name: `q${sections.queues.size}`,
-    });
-  raise(13);
-  while (create());
-  assert.deepEqual([sections.queues.size, sections.getLimit("queues")], [
-    1_250,
-    1_000,
-  ]);
-  raise(14);
-  assert.ok(create());
-  assert.equal(sections.getLimit("queues"), 20_000);
-});
 
 Deno.test("the work of an operation on one log does not grow with 10,000 queues", async () => {
   await using f = await TopicFixture.create(100);

@@ -13,8 +13,6 @@ import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 export const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
 const LIMITS = { bytesMax: undefined, ageMaxMs: undefined };
-/** The settings of a queue that cannot use its store. */
-export const WITHOUT_STORE = { levelPin: 14 };
 export const LEASE_MS = 1_000;
 export const DAY_MS = 86_400_000;
 const utf8 = new TextEncoder();
@@ -142,8 +140,8 @@ export class Fixture {
   }
 }
 
-/** Tests a queue with some settings. `levelPin` keeps the feature level from rising. */
-export function testQueue(name, test, { levelPin, ...settings } = {}) {
+/** Tests a queue with some settings. */
+export function testQueue(name, test, settings = {}) {
   Deno.test(name, async () => {
     const fixture = new Fixture(await makeLogService());
     const bytes = encodeQueueCommand({
@@ -156,9 +154,6 @@ export function testQueue(name, test, { levelPin, ...settings } = {}) {
     await fixture.time.settled(
       fixture.group.execute({ section: QUEUES, bytes }),
     );
-    if (levelPin !== undefined) {
-      await fixture.time.settled(fixture.group.featureGate.pin(levelPin));
-    }
     fixture.lead();
     try {
       await test(fixture);

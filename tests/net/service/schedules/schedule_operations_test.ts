@@ -54,7 +54,7 @@ Deno.test("PutSchedule accepts an ambiguous expression only if the schedule alre
   const ambiguous = "0 10 * * ? *";
   assert.equal(await put("a", cron), "OK");
   assert.equal(await put("a", ambiguous), "INVALID_ARGUMENT");
-  // This stores the expression as an agent of 0.8.0 did.
+  // No request can store this expression, but a data directory may hold it.
   const { group } = cluster.leader;
   const ref = { ownerId: group.replica.logs.findId("default"), id: "a" };
   const { definition, progress } = await cluster.settled(
@@ -69,7 +69,7 @@ Deno.test("PutSchedule accepts an ambiguous expression only if the schedule alre
   await cluster.stop();
 });
 
-Deno.test("readAuthor() does not credit an author with a schedule that an older version has replaced", async () => {
+Deno.test("readAuthor() does not credit an author with a stored schedule of another definition", async () => {
   const cluster = await AccessCluster.start();
   const request = { topic: "default", id: "a", schedule: { cron } };
   const { forms } = rpc(Queues.method.putSchedule, request);

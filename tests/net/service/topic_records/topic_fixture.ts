@@ -27,7 +27,7 @@ export class TopicFixture {
   readonly cluster: AccessCluster;
   readonly client: ProglogClient;
 
-  private constructor(cluster: AccessCluster) {
+  constructor(cluster: AccessCluster) {
     this.cluster = cluster;
     const { time } = cluster.world;
     this.client = new ProglogClient({

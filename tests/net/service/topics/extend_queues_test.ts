@@ -29,7 +29,7 @@ Deno.test("growTopic() extends a queue with its settings, its pause and its crea
     assert.equal((await queue.resume()).changed, 5);
   }));
 
-Deno.test("TransactJobs extends a queue that a growth has left behind", () =>
+Deno.test("Transact extends a queue that a growth has left behind", () =>
   withClient(async (client, fixture) => {
     const queue = client.queue(TOPIC);
     await queue.open();
@@ -45,7 +45,7 @@ Deno.test("TransactJobs extends a queue that a growth has left behind", () =>
     assert.equal((await listLogs(client, "workers")).length, 6);
   }));
 
-Deno.test("TransactJobs does not restore a queue that was deleted in an older partition", () =>
+Deno.test("Transact does not restore a queue that was deleted in an older partition", () =>
   withClient(async (client, fixture) => {
     await fixture.sleep(10);
     const queue = client.queue(TOPIC);

@@ -180,14 +180,14 @@ export type Cursor = Message<"proglog.v1.Cursor"> & {
 
   /**
    * A lower bound on the age, which may be 0. Set only if `lag_ms` is not exact, because
-   * the record is archived or its time is in the future, and not before version 0.9.0.
+   * the record is archived or its time is in the future.
    *
    * @generated from field: optional uint64 lag_min_ms = 15;
    */
   lagMinMs?: bigint | undefined;
 
   /**
-   * The subject that created the cursor, and owns it. Not set before version 0.9.0.
+   * The subject that created the cursor, and owns it.
    *
    * @generated from field: string created_by = 16;
    */
@@ -587,7 +587,6 @@ export type SubscribeRequest_Open = Message<"proglog.v1.SubscribeRequest.Open"> 
 
   /**
    * Sends no records: the reader gets them in other calls, such as TopicRecords.Fetch.
-   * Agents before 0.6.0 ignore it.
    *
    * @generated from field: bool lease_only = 12;
    */

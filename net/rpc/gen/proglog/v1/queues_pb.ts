@@ -117,7 +117,7 @@ export type Job = Message<"proglog.v1.Job"> & {
 
   /**
    * Identifies the queue; it changes when the queue is reset or recreated. Copy it into
-   * the JobResult. Agents before 0.3.0 send 0.
+   * the JobResult.
    *
    * @generated from field: uint64 epoch = 5;
    */
@@ -183,7 +183,6 @@ export type JobResult = Message<"proglog.v1.JobResult"> & {
   /**
    * For OUTCOME_DONE: the result, of up to 256 KiB, which is stored atomically with the
    * completion. A larger one makes the job dead.
-   * First call PutQueue with `is_topic`, which older agents do not confirm.
    *
    * @generated from field: optional bytes result = 7;
    */
@@ -266,7 +265,7 @@ export enum JobResult_Outcome {
 
   /**
    * The job runs again after `retry_after_ms`, without using an attempt. Later jobs
-   * of its key wait for it. Agents before 0.9.0 reject it.
+   * of its key wait for it.
    *
    * @generated from enum value: OUTCOME_POSTPONED = 5;
    */
@@ -428,15 +427,14 @@ export type WorkResponse = Message<"proglog.v1.WorkResponse"> & {
   ready: boolean;
 
   /**
-   * The lease that was granted, in the first response. Agents before 0.3.0 send 0 and
-   * grant at most 5 min.
+   * The lease that was granted, in the first response.
    *
    * @generated from field: uint32 lease_ms = 5;
    */
   leaseMs: number;
 
   /**
-   * The ID of the log, in the first response. Agents before 0.3.0 send 0.
+   * The ID of the log, in the first response.
    *
    * @generated from field: uint32 log_id = 6;
    */
@@ -641,7 +639,7 @@ export type PutQueueRequest = Message<"proglog.v1.PutQueueRequest"> & {
   /**
    * Jobs that are to wait in the queue's store, or to be dead there. Their offsets must
    * have been imported as `finished`. A job that the store has or had is skipped. They
-   * require feature level 15, and the permission "produce".
+   * require the permission "produce".
    *
    * @generated from field: repeated proglog.v1.PutQueueRequest.StoredJob stored = 6;
    */
@@ -656,7 +654,7 @@ export type PutQueueRequest = Message<"proglog.v1.PutQueueRequest"> & {
 
   /**
    * With `is_topic`: makes the restored queue of a share group ignore the header that delays
-   * a job. Other queues, and agents before 0.9.0, ignore this field.
+   * a job. Other queues ignore this field.
    *
    * @generated from field: bool ignores_delays = 8;
    */
@@ -816,14 +814,14 @@ export const PutQueueRequest_FailureSchema: GenMessage<PutQueueRequest_Failure> 
  */
 export type PutQueueResponse = Message<"proglog.v1.PutQueueResponse"> & {
   /**
-   * For `is_topic`: the number of partitions. Agents before 0.8.0 send 0.
+   * For `is_topic`: the number of partitions.
    *
    * @generated from field: uint32 partitions = 1;
    */
   partitions: number;
 
   /**
-   * The length of the request's `stored`. Agents before 0.9.0 ignore those jobs, and send 0.
+   * The length of the request's `stored`.
    *
    * @generated from field: uint32 stored_count = 2;
    */
@@ -940,7 +938,7 @@ export type PauseQueueResponse = Message<"proglog.v1.PauseQueueResponse"> & {
 
   /**
    * Whether a worker has not reconnected since an election, and may still be running jobs.
-   * If so, `running` is a lower bound. Agents before 0.9.0 do not set it.
+   * If so, `running` is a lower bound.
    *
    * @generated from field: bool has_absent_workers = 4;
    */
@@ -1004,7 +1002,7 @@ export type ListQueuesResponse = Message<"proglog.v1.ListQueuesResponse"> & {
   nextPage: string;
 
   /**
-   * The limit on queues at the cluster's feature level; 0 from agents before 0.8.0.
+   * The limit on queues.
    *
    * @generated from field: uint32 count_max = 3;
    */
@@ -1135,8 +1133,7 @@ export type Queue = Message<"proglog.v1.Queue"> & {
   isAtLimit: boolean;
 
   /**
-   * Number of its dead letters that were neither retried nor discarded. Agents before
-   * 0.3.0 do not set it.
+   * Number of its dead letters that were neither retried nor discarded.
    *
    * @generated from field: optional uint64 dead_letters = 30;
    */
@@ -1180,7 +1177,6 @@ export type Queue = Message<"proglog.v1.Queue"> & {
 
   /**
    * Whether the leader has read every open job. If not, `delayed` is a lower bound.
-   * Agents before 0.8.0 do not set it.
    *
    * @generated from field: bool is_delayed_exact = 36;
    */
@@ -1232,7 +1228,7 @@ export type Queue = Message<"proglog.v1.Queue"> & {
 
   /**
    * Whether a worker has not reconnected since an election, and may still be running jobs.
-   * If so, `workers` and `running` are lower bounds. Agents before 0.9.0 do not set it.
+   * If so, `workers` and `running` are lower bounds.
    *
    * @generated from field: bool has_absent_workers = 53;
    */
@@ -1392,7 +1388,7 @@ export type JobInfo = Message<"proglog.v1.JobInfo"> & {
 
   /**
    * For RetryJobs: whether the dead job is appended to the log at a new offset, as one
-   * that is too large for the queue's store is. Agents before 0.9.0 do not set it.
+   * that is too large for the queue's store is.
    *
    * @generated from field: bool is_appended = 21;
    */
@@ -1608,8 +1604,7 @@ export type ChangeJobsRequest = Message<"proglog.v1.ChangeJobsRequest"> & {
   ids: string[];
 
   /**
-   * For RetryJobs of one dead job: the value with which it runs again. Agents before
-   * 0.9.0 ignore it, so first send a dry run and check `accepts_value`.
+   * For RetryJobs of one dead job: the value with which it runs again.
    *
    * @generated from field: optional bytes value = 10;
    */
@@ -1617,7 +1612,7 @@ export type ChangeJobsRequest = Message<"proglog.v1.ChangeJobsRequest"> & {
 
   /**
    * If not 0, the ID that `log` must have. If that log was deleted or renamed, the call
-   * fails with NOT_FOUND, even if another log has its name now. Agents before 0.9.0 ignore it.
+   * fails with NOT_FOUND, even if another log has its name now.
    *
    * @generated from field: uint32 log_id = 11;
    */
@@ -1655,15 +1650,15 @@ export type ChangeJobsResponse = Message<"proglog.v1.ChangeJobsResponse"> & {
   skipped: SkippedJob[];
 
   /**
-   * The log's other queues, if they also receive a dead job that is retried. From
-   * feature level 15 they receive only a job that `is_appended`.
+   * The log's other queues, if they also receive a dead job that is retried. They
+   * receive only a job that `is_appended`.
    *
    * @generated from field: repeated string other_queues = 3;
    */
   otherQueues: string[];
 
   /**
-   * Whether the request had a `value`, and the leader supports it.
+   * Whether the request had a `value`.
    *
    * @generated from field: bool accepts_value = 4;
    */
@@ -2059,8 +2054,8 @@ export type ScheduleInfo = Message<"proglog.v1.ScheduleInfo"> & {
   error: string;
 
   /**
-   * The user that last declared it. Empty if it was declared without access control, or on
-   * a version before 0.9.0.
+   * The user that last declared it. Empty if none is stored, as for a schedule that was
+   * declared without access control.
    *
    * @generated from field: string author = 7;
    */

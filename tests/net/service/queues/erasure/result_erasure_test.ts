@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
-import { trimTopic } from "../../../../../net/client/topic_trim.ts";
 import {
   getExpiredRemainder,
   redactEntry,
@@ -170,19 +169,6 @@ Deno.test("topic.trim() with eraseResults frees a disk that results have filled"
     assert.ok((await client.topics.describe(TOPIC)).hiddenBytes < 10_000);
     assert.equal((await queue.get(0)).state, "done");
   }));
-
-Deno.test("topic.trim() deletes nothing if the leader cannot erase results", async () => {
-  const requests = [];
-  const callOlderLeader = (_, request) => {
-    requests.push(request);
-    return Promise.resolve({ erasesResults: false });
-  };
-  await assert.rejects(
-    trimTopic(callOlderLeader, TOPIC, { before: "latest", eraseResults: true }),
-    /the leader runs a version before 0.9.0/,
-  );
-  assert.deepEqual(requests.map(({ dryRun }) => dryRun), [true]);
-});
 
 Deno.test("getExpiredRemainder() keeps how a job ended, without its result", () =>
   withEndedJobs(async ({ ledgers, ownerId }) => {

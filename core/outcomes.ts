@@ -50,11 +50,6 @@ export function isRetriable(
   { code, details }: ProglogError,
   sender: Sender,
 ): boolean {
-  // A request that needs an unavailable feature keeps failing until the cluster
-  // is upgraded, so a node does not retry it.
-  if (sender === "node" && `${details["kind"]}`.startsWith("feature_")) {
-    return false;
-  }
   // Only the client can stamp its write again.
   if (sender === "node" && details["kind"] === "stale_stamp") return false;
   return RETRIED_BY[code]?.includes(sender) ?? false;

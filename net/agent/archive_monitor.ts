@@ -124,7 +124,7 @@ export class ArchiveMonitor implements Part {
     this.#store = store;
     try {
       // A write would succeed in the empty mount point of a share.
-      // The owner's objects are few, but the archive of an older release has none.
+      // The owner's objects are few, but an archive that no owner has claimed has none.
       const isEmpty = async (keyPrefix: string): Promise<boolean> =>
         (await store.list(keyPrefix)).objects.length === 0;
       if (await isEmpty(`${prefix}/owner/`) && await isEmpty(`${prefix}/`)) {

@@ -23,7 +23,7 @@ export function createCallObserver(
   { host, settings, audit, traces }: CallObserverOptions,
 ): CallObserver {
   const { logger, events } = host;
-  const warnIfBlocked = createFeatureWarning(host);
+  const warnIfBlocked = createUpgradeWarning(host);
   return {
     started: (call) => traces?.begin(call),
     rejected: (call, error, reason) => {
@@ -45,19 +45,22 @@ export function createCallObserver(
 }
 
 /**
- * Returns a function that logs, at most once a minute, why the feature level cannot
- * rise for a Kafka request. Most Kafka responses cannot carry the reason.
+ * Returns a function that logs, at most once a minute, why an unfinished upgrade
+ * blocks a Kafka request. Most Kafka responses cannot carry the reason.
  */
-function createFeatureWarning(
+function createUpgradeWarning(
   { logger, clock }: CallObserverOptions["host"],
 ): (call: Call, error: ProglogError) => void {
   let silentUntilMs = -Infinity;
   return ({ path }, { details, message }) => {
-    const isBlocked = `${details["kind"]}`.startsWith("feature_");
+    const isBlocked = details["kind"] === "upgrade_pending";
     if (!isBlocked || !path.startsWith("/kafka/")) return;
     if (clock.monotonicMs() < silentUntilMs) return;
     silentUntilMs = clock.monotonicMs() + MINUTE_MS;
     const fields = { method: path, reason: message };
-    logger.warn("cannot raise the feature level for a Kafka request", fields);
+    logger.warn(
+      "cannot serve a Kafka request until the upgrade has ended",
+      fields,
+    );
   };
 }

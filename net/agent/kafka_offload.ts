@@ -2,9 +2,9 @@
  * Decides when the followers take Kafka consumers off the leader, whatever their racks.
  *
  * The leader announces an offload with a gossip tag. Each follower that is willing to
- * serve it sets the same tag, and the leader redirects only to those. This leaves out
- * older versions, and ends the offload on every node when the leader withdraws its tag
- * or loses its role. kafka_replicas.ts chooses the follower of each consumer.
+ * serve it sets the same tag, and the leader redirects only to those. The offload ends
+ * on every node when the leader withdraws its tag or loses its role.
+ * kafka_replicas.ts chooses the follower of each consumer.
  */
 import type { Clock } from "../../core/env.ts";
 import {

@@ -96,7 +96,7 @@ async function tryGrant(node: Node, signal: AbortSignal): Promise<boolean> {
     }));
     await replica.execute(encodeAccessCommand({ revision: 0, changes }));
   } catch (error) {
-    // A pinned feature level is permanent. The other errors end with an election.
+    // An invalid command stays invalid. The other errors end with an election or an upgrade.
     const isTransient = isProglogError(error) &&
       error.code !== "invalid_argument";
     if (!isTransient && !signal.aborted) throw error;

@@ -15,7 +15,6 @@ import type { ArchiveAddress, ObjectStore } from "../../core/object_store.ts";
 import type {
   AcceptLossOptions,
   LostRecords,
-  PackStatus,
 } from "../../core/replica/packs/types.ts";
 import type { Command } from "../../core/cluster/replicated_state.ts";
 import { createEraseCommand } from "../../core/replica/packs/erasure_progress.ts";
@@ -190,7 +189,6 @@ export function getStorageStatus(replica: Replica): Fields<api.StorageStatus> {
     damagedPackCount: damagedPacks.length,
     damagedPacks: damagedPacks.slice(0, DAMAGED_NAMES_MAX),
     error: lastError?.message,
-    isBlockedByFeatureLevel: isBlockedByFeatureLevel({ lastError }),
     erasureIndex: erasure.index,
     clockJumpMs: pendingJump?.sizeMs ?? 0,
     clockJumpRemainingMs: pendingJump?.remainingMs ?? 0,
@@ -224,11 +222,4 @@ function describeHolds(
     holder: holder === prefix ? "" : holder,
     sinceMs: timeMs,
   }));
-}
-
-/** Reports whether packing has failed because of the cluster's feature level. */
-export function isBlockedByFeatureLevel(
-  { lastError }: Pick<PackStatus, "lastError">,
-): boolean {
-  return `${lastError?.details["kind"]}`.startsWith("feature_");
 }

@@ -66,7 +66,7 @@ export function* reportTables(
       ...yield* summarize(consumerGroups.countBytes()),
     });
   }
-  if (transactions.isInUse && transactions.compactsIds) {
+  if (transactions.isInUse) {
     const { name } = TRANSACTIONAL_ID_TABLE;
     reports.push({
       name,

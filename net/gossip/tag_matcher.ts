@@ -58,7 +58,7 @@ function search(
     return { ok: false, reason };
   }
   try {
-    const pattern = RE2JS.compile(unescapeNonAscii(expression));
+    const pattern = RE2JS.compile(expression);
     return pattern.programSize() <= PROGRAM_SIZE_MAX
       ? { ok: true, isMatch: pattern.test(value) }
       : { ok: false, reason: "it has too many repetitions" };
@@ -66,15 +66,4 @@ function search(
     if (!(error instanceof RE2JSException)) throw error;
     return { ok: false, reason: error.message };
   }
-}
-
-/**
- * Removes backslashes before non-ASCII characters. RE2 rejects such escapes,
- * but versions up to 0.2.0 accepted them. `\Q...\E` is left unchanged.
- */
-function unescapeNonAscii(expression: string): string {
-  return expression.replace(
-    /\\Q.*?(?:\\E|$)|\\(.)/gs,
-    (escape, character = "") => character > "\x7f" ? character : escape,
-  );
 }

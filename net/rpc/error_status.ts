@@ -120,7 +120,7 @@ export function toStatusError(error: ProglogError): StatusError {
 
 /**
  * Returns the name of an error's status. The rejection of a reader that does not
- * accept gaps has no error code of its own, because released clients treat an
+ * accept gaps has no error code of its own, because clients treat an
  * unknown code as `unavailable` and would retry it forever.
  */
 export function getStatusName({ code, details }: ProglogError): StatusName {
@@ -170,7 +170,7 @@ export function fromStatusError(status: StatusError): ProglogError {
 }
 
 /**
- * Matches the message with which every agent since 0.1.0 rejects an unknown
+ * Matches the message with which an agent rejects an unknown
  * method (net/protocol/grpc/server_stream.ts).
  */
 const UNKNOWN_METHOD = /^Unknown method \/(\S+)$/;

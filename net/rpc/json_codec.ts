@@ -22,7 +22,7 @@ import { getErrorMessage, ProglogError } from "../../core/errors.ts";
 import { StatusSchema } from "./gen/google/rpc/status_pb.ts";
 import { listProtoFiles } from "./descriptors.ts";
 import { checkElementCount, findImpreciseInteger } from "./json_scanner.ts";
-import { hideLegacyFlags } from "./legacy_flags.ts";
+import { hideMistypedFields } from "./mistyped_fields.ts";
 import { methodPath } from "./protobuf.ts";
 
 /**
@@ -130,7 +130,7 @@ export class JsonCodec {
   /** Converts a protobuf response to one line of JSON. */
   formatResponse(path: string, message: Uint8Array): string {
     const { output } = this.#findMethod(path);
-    const bytes = hideLegacyFlags(message, output.typeName);
+    const bytes = hideMistypedFields(message, output.typeName);
     const json = toJsonString(output, fromBinary(output, bytes), {
       registry: this.#descriptors,
       // Default values are written too, so that offset 0 is visible in a

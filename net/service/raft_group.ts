@@ -1,5 +1,4 @@
 /** Bundles the parts of one Raft group that the service's operations need. */
-import { FEATURES } from "../../core/cluster/features/feature_levels.ts";
 import { ProducerIdIssuer } from "../../core/cluster/producers/producer_ids.ts";
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import type { LogId } from "../../core/ids.ts";
@@ -169,8 +168,6 @@ export class RaftGroup {
       hasLostHistory: () => this.transactions.recoveryFence.isDue,
       consumerTiming: (groupId) =>
         readGroupSettings(this.replica, groupId).consumerTiming,
-      allowsSharedLists: () =>
-        this.replica.features.level >= FEATURES.sharedTopicLists.level,
       findTopic: (name) => {
         const logIds = this.replica.topics.find(name)?.logIds;
         if (logIds === undefined || isLogExpired(this.replica, logIds[0]!)) {

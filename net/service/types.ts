@@ -57,7 +57,7 @@ export interface Call {
   readonly path: string;
   /**
    * The request headers. The service reads only the trace context, the
-   * cluster ID and the limit on the feature level from them.
+   * cluster ID and the stamp of a write from them.
    */
   readonly metadata: {
     get(name: string): string | undefined;

@@ -38,13 +38,13 @@ export interface LocalAgent {
   readonly address: Endpoint;
   /** The directory with the agent's certificates and keys. */
   readonly configDirectory: string;
-  /** The ID of its cluster. Empty before it has joined one, and before version 0.8.0. */
+  /** The ID of its cluster. Empty before it has joined one, or if the record lacks it. */
   readonly clusterId: string;
-  /** The config file that it reads when it starts. Empty before version 0.8.0. */
+  /** The config file that it reads when it starts. Empty if the record lacks it. */
   readonly configFile: string;
   /** Its name, data directory and addresses by config key, unless they are in that file. */
   readonly settings: Readonly<Record<string, string>>;
-  /** When the record was written, in Unix milliseconds; 0 before version 0.8.0. */
+  /** When the record was written, in Unix milliseconds; 0 if it does not say. */
   readonly writtenMs: number;
 }
 

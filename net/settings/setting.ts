@@ -123,9 +123,9 @@ export function formatShellProblem(
 
 /**
  * Reports whether a path with unexpanded shell syntax should be used literally,
- * because it exists and the intended path does not. Version 0.1.0 created
- * directories such as `./~/data`, and an upgraded agent must still find its
- * data there. If both paths exist, either may be out of date, so the path is
+ * because it exists and the intended path does not. An agent must find
+ * existing data in a directory such as `./~/data`.
+ * If both paths exist, either may be out of date, so the path is
  * rejected.
  */
 export function isUsableLiteralPath(

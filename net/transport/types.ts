@@ -109,7 +109,7 @@ export type ProtocolTable = ReadonlyMap<string, ConnectionHandler>;
 export const PROTOCOL_GRPC = "h2";
 /** The ALPN ID of HTTP/1.1. */
 export const PROTOCOL_HTTP1 = "http/1.1";
-/** The ALPN ID that older clients offer. The HTTP/1.1 handler serves it. */
+/** The ALPN ID that HTTP/1.0 clients offer. The HTTP/1.1 handler serves it. */
 export const PROTOCOL_HTTP10 = "http/1.0";
 /** The ALPN ID of the protocol between cluster nodes. */
 export const PROTOCOL_RAFT = "proglog-raft/1";

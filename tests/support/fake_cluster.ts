@@ -56,12 +56,18 @@ export function fakeCluster(
   };
 }
 
+/** Returns the state of a new cluster, which is at the current feature level. */
+export function createCurrentSections(): Sections {
+  const sections = new Sections({});
+  sections.features.raiseTo(sections.features.supported);
+  return sections;
+}
+
 /**
  * Returns a replica that has only the default log, and rejects every command.
  */
 export function fakeGroup(): GroupReplica {
-  const sections = new Sections({});
-  sections.features.raiseTo(sections.features.supported);
+  const sections = createCurrentSections();
   const { logs, cursors, queues, restored } = sections;
   const reject = () =>
     Promise.reject(
@@ -90,7 +96,7 @@ export function fakeGroup(): GroupReplica {
     atomicWrites: sections.atomicWrites,
     idempotencyKeys: sections.idempotencyKeys,
     producers: sections.producers,
-    tables: new TableGate({ sections, featureGate: new FeatureGate() }),
+    tables: new TableGate({ sections }),
     restored,
     restoredLogs: { check: () => Promise.resolve() },
     backupLeases: new BackupLeases({ monotonicMs: () => 0 }, () => undefined),

@@ -128,8 +128,6 @@ export interface InitialGroup {
 /** The facts about the cluster that a group needs. */
 export interface GroupHost {
   readonly findTopic: TopicFinder;
-  /** Reports whether the feature level allows shared topic lists. The default is false. */
-  readonly allowsSharedLists?: (() => boolean) | undefined;
 }
 
 /** The epoch of a new group. Epoch 0 identifies a client that is joining. */
@@ -360,15 +358,13 @@ export class ConsumerGroup {
 
   /** Chooses a holder for each of the large topic lists. It must precede `takeChange`. */
   shareLists(): void {
-    if (!this.#sharesLists) return;
     const byLists = Map.groupBy(this.values(), ({ size }) => size.lists);
     for (const [{ sizeBytes }, members] of byLists) {
       if (sizeBytes < SHARED_LIST_BYTES_MIN) continue;
       // A rolling restart replaces the newest member last.
-      const holder = members.find(({ sharing }) =>
-        sharing?.role === "holder"
-      ) ??
-        members.at(-1);
+      const holder =
+        members.find(({ sharing }) => sharing?.role === "holder") ??
+          members.at(-1);
       const id = members.find(({ sharing }) => sharing)?.sharing?.id ??
         this.#nextListId++;
       for (const member of members) {
@@ -541,12 +537,7 @@ export class ConsumerGroup {
 
   /** Returns the approximate size of the members' settings, or that of other `sizes`. */
   #measure(sizes: Iterable<MemberSize> = this.#sizes()): number {
-    return sumSizes(sizes, { sharesLists: this.#sharesLists });
-  }
-
-  /** Whether equal lists are stored once. A group that has done so continues to. */
-  get #sharesLists(): boolean {
-    return this.#nextListId > 0 || this.#host.allowsSharedLists?.() === true;
+    return sumSizes(sizes, { sharesLists: true });
   }
 
   /** Yields the sizes of the members, starting with that of `first`. */

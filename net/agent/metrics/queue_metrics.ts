@@ -24,7 +24,7 @@ import { LastKnown } from "./last_known.ts";
 import { oncePerScrape } from "./per_scrape.ts";
 import { selectWorst } from "./worst_cases.ts";
 
-/** Maximum number of queues that have series. It is the capacity below feature level 14. */
+/** Maximum number of queues that have series. */
 const SERIES_MAX = 1_250;
 
 /** The statistics of a queue that are computed from records. */

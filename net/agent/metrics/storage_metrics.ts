@@ -9,7 +9,6 @@ import type { PackStatus } from "../../../core/replica/packs/types.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { ObjectStoreStats, OperationStats } from "../../store/types.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
-import { isBlockedByFeatureLevel } from "../node_storage.ts";
 
 /** The state from which storage metrics are read. */
 export interface StorageSources {
@@ -75,16 +74,12 @@ const PACK_METRICS: readonly StatusMetric<PackStatus>[] = [
   },
   {
     name: "proglog_pack_blocked",
-    help: "1 if the last attempt to pack failed, by the cause; else 0.",
+    help:
+      '1 if the last attempt to pack failed; else 0. The cause is always "error".',
     type: "gauge",
-    read: (status) => {
-      const isFeature = isBlockedByFeatureLevel(status);
-      const isError = status.lastError !== undefined && !isFeature;
-      return [
-        { labels: { cause: "feature_level" }, value: Number(isFeature) },
-        { labels: { cause: "error" }, value: Number(isError) },
-      ];
-    },
+    read: ({ lastError }) => [
+      { labels: { cause: "error" }, value: Number(lastError !== undefined) },
+    ],
   },
   {
     name: "proglog_packs_damaged",

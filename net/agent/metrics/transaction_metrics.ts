@@ -62,7 +62,7 @@ const METRICS: readonly GroupMetric[] = [
   {
     name: "proglog_transaction_idempotency_keys",
     help:
-      "Idempotency keys that were stored below feature level 14, each counted once per append. The limit is 100,000.",
+      "Idempotency keys that remain in the replicated state, each counted once per append. New keys are stored in the ledgers of topics.",
     type: "gauge",
     read: (replica) => replica.idempotencyKeys.usage,
   },

@@ -7,7 +7,6 @@ import {
   CALLER_DEADLINE,
   CLUSTER_ID,
   CREDENTIAL,
-  FEATURE_LEVEL_MAX,
   FORWARDED,
   ON_BEHALF_OF,
   WRITE_FENCE,
@@ -39,8 +38,6 @@ import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import { methodPath } from "../../rpc/protobuf.ts";
 import type { ApiMethod } from "../../rpc/types.ts";
 import { formatCredential } from "../../service/access/credentials.ts";
-import { watchLevelRaise } from "../../rpc/level_raise.ts";
-import { parseLevel } from "../../../core/cluster/features/feature_levels.ts";
 
 /**
  * Maximum number of concurrent calls per connection. It is below the server's
@@ -115,11 +112,7 @@ class GrpcConnection implements LeaderConnection {
     try {
       const message = codec.encodeRequest(request);
       const callOptions = toCallOptions(options, span);
-      response = await watchLevelRaise(
-        (onTrailers) =>
-          this.#client.unary(path, message, { ...callOptions, onTrailers }),
-        (raise) => options.onLevelRaise?.(raise),
-      );
+      response = await this.#client.unary(path, message, callOptions);
     } catch (error) {
       endCallSpan(span, error);
       throw asProglogError(error);
@@ -201,10 +194,6 @@ function toCallOptions(
 ): { metadata: Metadata; signal: AbortSignal; deadlineMs?: number } {
   const metadata = forwardingMetadata(call);
   if (clusterId !== "") metadata.set(CLUSTER_ID, clusterId);
-  const levelMax = call.metadata.get(FEATURE_LEVEL_MAX);
-  if (levelMax !== undefined) {
-    metadata.set(FEATURE_LEVEL_MAX, `${parseLevel(levelMax) ?? 0}`);
-  }
   const stamp = readStamp(call);
   if (stamp !== undefined) metadata.set(WRITE_FENCE, formatStamp(stamp));
   // The leader joins the caller's trace even if this node has no collector.

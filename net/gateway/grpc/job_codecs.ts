@@ -34,7 +34,7 @@ import { create, toBinary, toPlain } from "../../rpc/protobuf.ts";
 
 /**
  * Maximum size of a request that carries job results. It is generous because
- * workers from earlier releases do not truncate their failure reasons.
+ * a worker need not truncate its failure reasons.
  */
 export const RESULTS_BYTES_MAX = 1024 * 1024;
 

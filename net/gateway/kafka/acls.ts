@@ -105,7 +105,7 @@ class AclRequests {
     creations: readonly AclFilter[],
   ): Promise<LazyResponseOf<typeof CREATE_ACLS>> {
     const { service } = this.#context;
-    // A mirror that runs during an upgrade must not raise the feature level.
+    // MirrorMaker copies ACLs by default, but only an administrator may add the first one.
     if (
       !service.access.isUsed &&
       call.clientId.endsWith(MIRROR_MAKER_SUFFIX)

@@ -19,11 +19,6 @@ const CODES_BY_KIND: ReadonlyMap<unknown, KafkaErrorCode> = new Map<
   ["topic_name", KAFKA_ERROR.INVALID_TOPIC],
   ["topic_config", KAFKA_ERROR.INVALID_CONFIG],
   ["partition_count", KAFKA_ERROR.INVALID_PARTITIONS],
-  // Clients show the message of this code and do not retry.
-  ["feature_pinned", KAFKA_ERROR.POLICY_VIOLATION],
-  ["feature_unsupported", KAFKA_ERROR.POLICY_VIOLATION],
-  ["feature_unconfirmed", KAFKA_ERROR.POLICY_VIOLATION],
-  ["older_agent", KAFKA_ERROR.POLICY_VIOLATION],
 ]);
 
 /** The codes of a request about the whole cluster. */

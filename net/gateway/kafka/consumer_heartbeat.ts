@@ -61,8 +61,8 @@ const MESSAGES: Partial<Record<GroupError, string>> = {
 export function consumerHeartbeatRoutes(
   context: KafkaContext,
 ): readonly Route[] {
-  return [{
-    ...route(
+  return [
+    route(
       CONSUMER_GROUP_HEARTBEAT,
       (call, request) =>
         validate(call, request) ??
@@ -70,18 +70,14 @@ export function consumerHeartbeatRoutes(
             reportGroupFailure(call, error)
           ),
     ),
-    // Some clients use the consumer protocol whenever a broker advertises it.
-    isAdvertised: () => context.service.membership.allows("consumerProtocol"),
-  }, {
-    ...route(
+    route(
       SHARE_GROUP_HEARTBEAT,
       (call, request) =>
         shareHeartbeat(context, call, request).catch((error) =>
           reportGroupFailure(call, error)
         ),
     ),
-    isAdvertised: () => context.service.membership.allows("shareGroups"),
-  }];
+  ];
 }
 
 async function shareHeartbeat(

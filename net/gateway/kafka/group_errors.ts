@@ -1,5 +1,4 @@
 /** Maps the errors of the operations on consumer groups to Kafka's error codes. */
-import { LEVEL_ERROR_KINDS } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { ErrorKind } from "../../../core/error_kinds.ts";
 import {
@@ -34,9 +33,9 @@ const OFFSET_CODES: ErrorTable = {
 
 /** The kinds of `unavailable` for which this node remains the coordinator. */
 const NOT_READY_KINDS: readonly unknown[] = [
-  ...LEVEL_ERROR_KINDS,
-  "groups_incomplete" satisfies ErrorKind,
-];
+  "groups_incomplete",
+  "upgrade_pending",
+] satisfies ErrorKind[];
 
 /** Reports an error that concerns a whole group, and returns its code. */
 export function reportGroupError(

@@ -73,32 +73,21 @@ export function offsetRoutes(context: KafkaContext): readonly Route[] {
     apiVersion >= TOPIC_ID_VERSION
       ? new TopicIds(context.getClusterId())
       : undefined;
-  // librdkafka retries a request on the next coordinator in the same version, which
-  // an agent without the consumer protocol must therefore support too.
-  const limitVersion = (unlimited: Route): Route => ({
-    ...unlimited,
-    getAdvertisedVersion: () =>
-      context.service.membership.allows("consumerProtocol")
-        ? unlimited.api.versionMax
-        : MEMBER_EPOCH_VERSION - 1,
-  });
   return [
-    limitVersion(
-      route(OFFSET_COMMIT, (call, request) =>
-        serveCommit(call, request, {
-          commit: (offsets) =>
-            operations.commitOffsets(call, {
-              ...offsets,
-              hasMemberEpoch: call.apiVersion >= MEMBER_EPOCH_VERSION,
-            }),
-          ids: getIds(call),
-          reportError: reportCommitError,
-        })),
-    ),
-    limitVersion(route(
+    route(OFFSET_COMMIT, (call, request) =>
+      serveCommit(call, request, {
+        commit: (offsets) =>
+          operations.commitOffsets(call, {
+            ...offsets,
+            hasMemberEpoch: call.apiVersion >= MEMBER_EPOCH_VERSION,
+          }),
+        ids: getIds(call),
+        reportError: reportCommitError,
+      })),
+    route(
       OFFSET_FETCH,
       (call, request) => fetchOffsets(context, call, request, getIds(call)),
-    )),
+    ),
     route(
       OFFSET_DELETE,
       (call, request) => deleteOffsets(operations, call, request),
@@ -295,7 +284,7 @@ function findPartitionCode(
   { apiVersion, connection }: KafkaCall,
   groupCode: KafkaErrorCode,
 ): KafkaErrorCode | undefined {
-  // Older versions can report the error only for each partition.
+  // Earlier versions of the API can report the error only for each partition.
   if (apiVersion < GROUP_ERROR_VERSION) return groupCode;
   return needsUnstableOffsets(connection, groupCode)
     ? KAFKA_ERROR.UNSTABLE_OFFSET_COMMIT

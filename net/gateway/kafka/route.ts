@@ -159,10 +159,8 @@ export type Handler<A extends Api> = (
 /** An API and its handler, whose types `route` has checked against each other. */
 export interface Route {
   readonly api: Api;
-  /** Reports whether ApiVersions lists the API. By default it does. */
-  readonly isAdvertised?: () => boolean;
-  /** Returns the highest version that ApiVersions lists. The default is the API's highest. */
-  readonly getAdvertisedVersion?: () => number;
+  /** Whether ApiVersions omits the API. */
+  readonly isUnlisted?: boolean;
   readonly handle: (call: KafkaCall, request: unknown) => unknown;
 }
 

@@ -318,10 +318,11 @@ export class Session implements RequestHandler, OpenConnection {
     try {
       if (api === API_VERSIONS && !servesVersion(api, apiVersion)) {
         // Version 0 of the response tells the client which versions to use.
-        return encodeResponse(api, { apiVersion: 0, correlationId }, {
-          ...this.#listApis(),
-          errorCode: KAFKA_ERROR.UNSUPPORTED_VERSION,
-        });
+        return encodeResponse(
+          api,
+          { apiVersion: 0, correlationId },
+          { ...this.#listApis(), errorCode: KAFKA_ERROR.UNSUPPORTED_VERSION },
+        );
       }
       checkVersion(api, header);
       const request = decodeRequestBody(api, header, message);
@@ -357,12 +358,8 @@ export class Session implements RequestHandler, OpenConnection {
   }
 
   #listApis(): ResponseOf<typeof API_VERSIONS> {
-    const routed = [...this.#host.routes.values()].filter((route) =>
-      route.isAdvertised?.() ?? true
-    ).map(({ api, getAdvertisedVersion }) => ({
-      ...api,
-      versionMax: getAdvertisedVersion?.() ?? api.versionMax,
-    }));
+    const routed = [...this.#host.routes.values()]
+      .filter(({ isUnlisted }) => !isUnlisted).map(({ api }) => api);
     const apiKeys = [...routed, ...SETUP_APIS].map((api) => ({
       apiKey: api.key,
       minVersion: api.versionMin,

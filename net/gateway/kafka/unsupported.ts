@@ -116,7 +116,7 @@ export function unsupportedRoutes(context: KafkaContext): readonly Route[] {
   return REJECTIONS.map(({ api, feature, respond }) => ({
     api,
     // Clients use telemetry by default if it is advertised.
-    isAdvertised: () => feature !== "telemetry",
+    isUnlisted: feature === "telemetry",
     handle(call, request) {
       const [code, reason] = ERRORS[feature];
       call.reject(new ProglogError("invalid_argument", reason));

@@ -1,18 +1,14 @@
 /**
  * Determines how a resumable answer ended. A resumable answer is a stream with
  * a single writer and a stored outcome, "done" or "error". This file also
- * handles answers whose writer died, and answers in the format of version
- * 0.2.0.
+ * handles answers whose writer died.
  *
- * The client library of 0.2.0 keeps the error of the answer NAME in a second
- * stream, NAME.error. This file translates between the two formats in both
- * directions.
+ * A stored answer may be closed without an outcome. It has then failed if there is a
+ * second stream, NAME.error, which holds the message. No agent writes such a stream.
  */
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { isShortName } from "../../../core/names.ts";
-import { sendResponse } from "../../protocol/http/response.ts";
-import { SECURITY_HEADERS } from "./headers.ts";
 import type { LiveReadOptions } from "./read.ts";
 import type { StreamInfo, StreamOutcome } from "./store.ts";
 import type { StreamRequest } from "./write.ts";
@@ -52,7 +48,7 @@ export async function findOutcome(
   return { status: "error", message: message || "The answer failed" };
 }
 
-/** Returns the name of an answer's 0.2.0 error stream, unless it is too long. */
+/** Returns the name of an answer's error stream, unless it is too long. */
 export function errorStreamName(name: string): string | undefined {
   const errorName = `${name}${ERROR_STREAM_SUFFIX}`;
   return isShortName(errorName) ? errorName : undefined;
@@ -118,35 +114,4 @@ export async function closeAbandoned(
       stream.stableOffset === stableOffset && !stream.isClosed;
     return isUnchanged ? outcome : undefined;
   }
-}
-
-/**
- * Serves a read of NAME.error from the outcome of the answer NAME, so that a
- * client of 0.2.0 does not mistake a failed answer for a complete one. Returns
- * false, without responding, for every other request.
- */
-export async function serveErrorStream(
-  { store, name, head, response }: StreamRequest,
-): Promise<boolean> {
-  if (head.method !== "GET" && head.method !== "HEAD") return false;
-  if (!name.endsWith(ERROR_STREAM_SUFFIX)) return false;
-  const answerName = name.slice(0, -ERROR_STREAM_SUFFIX.length);
-  if (answerName === "" || !isShortName(answerName)) return false;
-  if (await store.find(name, "inspect") !== undefined) return false;
-  const stream = await store.find(answerName, "read").catch((error) => {
-    if (isProglogError(error, "permission_denied")) return undefined;
-    throw error;
-  });
-  if (stream?.outcome?.status !== "error") return false;
-  const message = head.method === "GET" ? stream.outcome.message : "";
-  sendResponse(response, {
-    status: 200,
-    headers: [
-      ["content-type", "application/octet-stream"],
-      ["cache-control", "no-store"],
-      ...SECURITY_HEADERS,
-    ],
-    body: new TextEncoder().encode(message),
-  });
-  return true;
 }

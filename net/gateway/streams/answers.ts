@@ -5,8 +5,7 @@
  * other generation are rejected. docs/contributing/protocols.md lists the requests, and
  * net/client/resumable.ts is the client.
  *
- * The suffix is not valid in a log name, so an older agent rejects these requests
- * instead of executing them without their conditions.
+ * The suffix is not valid in a log name, so these paths never name a plain stream.
  */
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -206,7 +205,7 @@ async function readAnswer(
   respond(request, { stream, nextOffset, outcome, messages });
 }
 
-/** Deletes the answer, and the error stream that version 0.2.0 may have left. */
+/** Deletes the answer, and its error stream if it has one. */
 async function deleteAnswer(request: AnswerRequest): Promise<void> {
   const { store, name, response } = request;
   const { id } = await findAnswer(request);

@@ -127,7 +127,7 @@ const RFC3339_TIME =
 
 /**
  * Reports whether a text is an RFC 3339 time. It accepts dates such as February
- * 30, which streams of earlier versions may have.
+ * 30, which stored streams may have.
  */
 export function isRfc3339Time(text: string): boolean {
   return RFC3339_TIME.test(text) && !Number.isNaN(Date.parse(text));

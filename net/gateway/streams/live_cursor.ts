@@ -6,8 +6,7 @@
  *
  * The protocol requires a number, and clients compare it as a double, so a
  * cursor has 15 digits: the digit 8, the last 6 digits of the stream's ID, and
- * an 8-digit counter. A cursor of another form, such as one from version 0.2.0,
- * identifies no stream.
+ * an 8-digit counter. A cursor of another form identifies no stream.
  */
 import type { StreamInfo } from "./store.ts";
 

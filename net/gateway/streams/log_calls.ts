@@ -27,8 +27,6 @@ import type {
   Call,
   FetchRequest,
   FetchResponse,
-  ProduceRequest,
-  ProduceResponse,
   Sink,
 } from "../../service/types.ts";
 
@@ -46,7 +44,6 @@ export interface LogCalls {
   describe(request: DescribeLogRequest): Promise<LogInfo>;
   alter(request: AlterLogRequest): Promise<unknown>;
   delete(request: DeleteLogRequest): Promise<unknown>;
-  produce(request: ProduceRequest): Promise<ProduceResponse>;
   /** Returns a new idempotency token for `append`. */
   createToken(): string;
   append(request: StreamAppendRequest): Promise<StreamAppendResponse>;
@@ -94,7 +91,6 @@ export function bindLogCalls(
     describe: (request) => logs.describe(createTimedCall(), request),
     alter: (request) => logs.alter(createTimedCall(), request),
     delete: (request) => logs.delete(createTimedCall(), request),
-    produce: (request) => records.produce(createTimedCall(), request),
     createToken: () => createToken(random),
     append: (request) => streams.append(createTimedCall(), request),
     localEnd: streams.localEnd,

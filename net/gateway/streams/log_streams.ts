@@ -46,8 +46,7 @@ import {
   type LogCalls,
   readRecords,
 } from "./log_calls.ts";
-import type { StreamCache } from "./stream_cache.ts";
-import { StreamWriter } from "./stream_writer.ts";
+import { type ReadStateCache, StreamWriter } from "./stream_writer.ts";
 
 /**
  * Maximum number of attempts to create a stream that other requests
@@ -58,9 +57,9 @@ const ATTEMPTS_MAX = 50;
 /** A `StreamStore` for one caller. */
 export class LogStreamStore implements StreamStore {
   readonly #calls: LogCalls;
-  readonly #cache: StreamCache;
+  readonly #cache: ReadStateCache;
 
-  constructor(calls: LogCalls, cache: StreamCache) {
+  constructor(calls: LogCalls, cache: ReadStateCache) {
     this.#calls = calls;
     this.#cache = cache;
   }
@@ -287,14 +286,14 @@ export class LogStreamStore implements StreamStore {
    * cached until the log grows.
    */
   async #readState(name: string, log: LogInfo): Promise<ClosingState> {
-    const cached = this.#cache.readStates.get(name, log.id);
+    const cached = this.#cache.get(name, log.id);
     const end = toLogEnds(log).stableOffset;
     const state = await readState(
       { ...log, nextOffset: end },
       createRecordReader(this.#calls, name),
       cached,
     );
-    this.#cache.readStates.set(name, { id: log.id, end, state });
+    this.#cache.set(name, { id: log.id, end, state });
     // Readers must not stop before the messages that a transaction withholds.
     const isWithheld = (state.closedAt ?? 0) > (log.stableOffset ?? Infinity);
     return isWithheld ? { closedAt: undefined, outcome: undefined } : state;

@@ -11,7 +11,6 @@ import type {
   HttpResponse,
   HttpRoute,
 } from "../../protocol/http/types.ts";
-import { serveErrorStream } from "./answer_outcome.ts";
 import { ANSWER_SUFFIX, parseAnswerName, serveAnswer } from "./answers.ts";
 import { describeStream, type LiveReadOptions, readStream } from "./read.ts";
 import type { StreamStore } from "./store.ts";
@@ -53,12 +52,11 @@ export function streamsRoute(
         const name = isAnswer
           ? parseAnswerName(head.path.slice(STREAMS_PATH.length))
           : parseStreamName(head.path);
-        await options.withStore({ head, response }, async (store) => {
+        await options.withStore({ head, response }, (store) => {
           const request = { store, name, head, body, response };
-          if (isAnswer) await serveAnswer(request, options);
-          else if (!await serveErrorStream(request)) {
-            return serveStream(request, options);
-          }
+          return isAnswer
+            ? serveAnswer(request, options)
+            : serveStream(request, options);
         });
       } catch (error) {
         if (!(error instanceof HttpError)) throw error;

@@ -19,7 +19,8 @@ import { ConnectCall } from "../connect/connect_call.ts";
 import { grpcToHttpStatus } from "../connect/connect_errors.ts";
 import { ANSWER_SUFFIX } from "./answers.ts";
 import { HttpError } from "./headers.ts";
-import { StreamCache } from "./stream_cache.ts";
+import { StateCache } from "../../service/streams/state_cache.ts";
+import type { ReadStateCache } from "./stream_writer.ts";
 import { bindLogCalls } from "./log_calls.ts";
 import { LogStreamStore } from "./log_streams.ts";
 import { type StreamsOptions, streamsRoute } from "./router.ts";
@@ -55,7 +56,7 @@ const METRICS_METHODS: Readonly<Record<string, string>> = {
 export function streamsRouter(
   options: StreamsRouterOptions,
 ): (head: HttpHead) => HttpRoute | undefined {
-  const cache = new StreamCache();
+  const cache: ReadStateCache = new StateCache();
   // V8 gives each extended copy of an object its own hidden class in the old
   // generation, so the options are not copied per request.
   const streamsOptions: StreamsOptions = {
@@ -75,7 +76,7 @@ async function runRequest(
   { head, response, cache }: {
     readonly head: HttpHead;
     readonly response: HttpResponse;
-    readonly cache: StreamCache;
+    readonly cache: ReadStateCache;
   },
   serve: (store: StreamStore) => Promise<void>,
 ): Promise<void> {

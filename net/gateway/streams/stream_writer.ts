@@ -7,24 +7,21 @@
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
-import {
-  AppendBatch,
-  NOT_FOUND,
-  type ValidAppend,
-  validateAppend,
-} from "../../service/streams/append_batch.ts";
-import { findTokens, readState } from "../../service/streams/state_search.ts";
-import {
-  findContentType,
-  LABELS,
-} from "../../service/streams/stream_labels.ts";
+import { LABELS } from "../../service/streams/stream_labels.ts";
 import type {
   StreamAppendRequest,
   StreamAppendResponse,
 } from "../../service/streams/types.ts";
-import { createRecordReader, findLog, type LogCalls } from "./log_calls.ts";
+import type { LogCalls } from "./log_calls.ts";
 import type { Append, AppendResult } from "./store.ts";
-import type { StreamCache } from "./stream_cache.ts";
+import type { StateCache } from "../../service/streams/state_cache.ts";
+import type { KnownState } from "../../service/streams/state_search.ts";
+
+/**
+ * The state of the streams that this node has served recently. Only `closedAt` and
+ * `outcome` are reliable, which is all that a read needs.
+ */
+export type ReadStateCache = StateCache<KnownState>;
 
 /** Maximum number of attempts of an append. */
 const ATTEMPTS_MAX = 50;
@@ -32,9 +29,9 @@ const ATTEMPTS_MAX = 50;
 /** Appends to streams on behalf of one caller. */
 export class StreamWriter {
   readonly #calls: LogCalls;
-  readonly #cache: StreamCache;
+  readonly #cache: ReadStateCache;
 
-  constructor(calls: LogCalls, cache: StreamCache) {
+  constructor(calls: LogCalls, cache: ReadStateCache) {
     this.#calls = calls;
     this.#cache = cache;
   }
@@ -58,7 +55,7 @@ export class StreamWriter {
       // record to determine it.
       const outcome = append.closesStream ? append.outcome : undefined;
       const state = { closedAt, outcome, producers: [] };
-      this.#cache.readStates.set(name, { id, end, state });
+      this.#cache.set(name, { id, end, state });
     }
     if (result === "appended" || result === "duplicate") {
       await this.#setClosedLabel(name, response);
@@ -79,7 +76,7 @@ export class StreamWriter {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       let response;
       try {
-        response = await this.#send(request);
+        response = await this.#calls.append(request);
       } catch (error) {
         if (!isProglogError(error)) throw error;
         if (error.code !== "outcome_unknown") {
@@ -109,17 +106,6 @@ export class StreamWriter {
       `Cannot append to "${request.name}" now: ${reason}`,
       { outcome: "not_done" },
     );
-  }
-
-  async #send(request: StreamAppendRequest): Promise<StreamAppendResponse> {
-    try {
-      return await this.#calls.append(request);
-    } catch (error) {
-      if (!isProglogError(error) || error.details["kind"] !== "older_agent") {
-        throw error;
-      }
-      return await appendByProduce(this.#calls, this.#cache, request);
-    }
   }
 
   /**
@@ -203,85 +189,4 @@ function outcomeUnknownError(
     `Cannot tell whether the append to "${name}" was stored: ${reason}`,
     { outcome: "unknown" },
   );
-}
-
-/**
- * Maximum number of attempts of an append that conflicts with other nodes'
- * appends.
- */
-const FALLBACK_ATTEMPTS_MAX = 50;
-
-/**
- * Appends like `LogCalls.append`, but uses only operations that every version
- * supports.
- *
- * It is the fallback while the leader runs a version before 0.3.0, which cannot
- * check the conditions of an append. This node reads the stream's state, checks
- * one append at a time, and produces its records with an expected offset.
- */
-function appendByProduce(
-  calls: LogCalls,
-  cache: StreamCache,
-  request: StreamAppendRequest,
-): Promise<StreamAppendResponse> {
-  // The leader checks the size of the records.
-  const append = validateAppend(request, Infinity);
-  return cache.runExclusive(request.name, async () => {
-    for (let attempt = 0; attempt < FALLBACK_ATTEMPTS_MAX; attempt++) {
-      try {
-        return await tryAppend(calls, cache, append);
-      } catch (error) {
-        if (isProglogError(error, "not_found")) return NOT_FOUND;
-        if (!isProglogError(error, "conflict")) throw error;
-      }
-    }
-    throw new ProglogError(
-      "overloaded",
-      `Cannot append to "${request.name}": too many concurrent appends`,
-      { outcome: "not_done" },
-    );
-  });
-}
-
-/** Makes one attempt. Throws `conflict` if the log grows during it. */
-async function tryAppend(
-  calls: LogCalls,
-  { appendStates }: StreamCache,
-  append: ValidAppend,
-): Promise<StreamAppendResponse> {
-  const { name, since, token } = append;
-  const log = await findLog(calls, { name });
-  if (log === undefined) return NOT_FOUND;
-  const { id, nextOffset: end } = log;
-  const read = createRecordReader(calls, name);
-  const state = await readState(log, read, appendStates.get(name, id));
-  if (findContentType(log) !== undefined) {
-    appendStates.set(name, { id, end, state });
-  }
-  const storedTokens = append.isRetry && since?.logId === id
-    ? await findTokens(read, { from: since.offset, end }, new Set([token]))
-    : new Map<string, number>();
-  const batch = new AppendBatch({
-    log,
-    state,
-    tokensFrom: storedTokens === undefined ? end : 0,
-    findEnd: (token) => storedTokens?.get(token),
-  });
-  const response = batch.add(append);
-  const encoded = batch.encode();
-  if (encoded === undefined) return response;
-  await calls.produce({
-    log: name,
-    records: encoded.records,
-    producerId: 0n,
-    sequence: 0,
-    expectNextOffset: end,
-    expectLogId: id,
-  });
-  appendStates.set(name, {
-    id,
-    end: end + encoded.count,
-    state: encoded.state,
-  });
-  return response;
 }

@@ -24,8 +24,7 @@ const CREDENTIAL_KINDS = [
 export interface Credential {
   /**
    * A "token" is in the cluster's state, and a "file-token" is in the tokens file of
-   * the node that received the request. "node" is a node's certificate. A leader
-   * before version 0.8.0 rejects "anonymous", and so never applies its rules for everyone.
+   * the node that received the request. "node" is a node's certificate.
    */
   readonly kind: typeof CREDENTIAL_KINDS[number];
   /** The key ID of a certificate, the hash of a token, or a digest of a password's keys. */

@@ -23,7 +23,6 @@
  */
 import { Buffer } from "node:buffer";
 import { createHash, hkdfSync, timingSafeEqual } from "node:crypto";
-import { EXPIRED_TOKEN_KEPT_MS } from "../../../core/cluster/access/changes.ts";
 import { SESSION_LIFETIME_MS } from "../../../core/cluster/access/logouts.ts";
 import type {
   AccessEntry,
@@ -34,7 +33,7 @@ import type {
 } from "../../../core/cluster/access/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { formatIsoTime } from "../../../core/text/iso_time.ts";
-import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
+import { HOUR_MS } from "../../../core/timing/time.ts";
 import { SCRAM_HASHES } from "../../passwords.ts";
 import { SESSION_PREFIX } from "../../token_hash.ts";
 import {
@@ -164,23 +163,9 @@ export function isLoggedOut(access: AccessView, session: Session): boolean {
 }
 
 /**
- * Returns the entry that records a logout while the cluster cannot use its table of
- * logouts. It is a token that expired so long ago that the cluster removes it a day
- * after the session's lifetime has ended.
+ * Reports whether an entry records a logout. State from before the table of logouts
+ * stores each one as an expired token with the hash `logoutHash`. Listings omit it.
  */
-export function toLogoutEntry(session: Session, nowMs: number): Token {
-  const endMs = Math.min(session.endMs, nowMs + SESSION_LIFETIME_MS);
-  return {
-    kind: "token",
-    hash: session.logoutHash,
-    subject: session.subject,
-    untilMs: Math.max(0, endMs + DAY_MS - EXPIRED_TOKEN_KEPT_MS),
-    isRevoked: false,
-    createdBy: LOGOUT_CREATOR,
-  };
-}
-
-/** Reports whether an entry records a logout. Listings omit it. */
 export function isLogout(entry: AccessEntry): boolean {
   return entry.kind === "token" && entry.createdBy === LOGOUT_CREATOR;
 }

@@ -1,10 +1,6 @@
 /** The operations that start, renew and end a session. See access/sessions.ts. */
-import { encodeAccessCommand } from "../../../core/cluster/access/access_state.ts";
-import { EXPIRED_TOKEN_KEPT_MS } from "../../../core/cluster/access/changes.ts";
 import { encodeLogoutCommand } from "../../../core/cluster/access/logouts.ts";
-import type { AccessView, Token } from "../../../core/cluster/access/types.ts";
-import { LEVEL_ERROR_KINDS } from "../../../core/cluster/features/feature_levels.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { normalizeName, quoteName } from "../../../core/names.ts";
 import { createRequestId } from "../../access_fields.ts";
 import {
@@ -25,13 +21,11 @@ import type { PasswordVerifier } from "../access/password_verifier.ts";
 import {
   formatSession,
   isLoggedOut,
-  isLogout,
   isSessionToken,
   type Login,
   renewSession,
   type Session,
   startSession,
-  toLogoutEntry,
 } from "../access/sessions.ts";
 import { findUnconfirmedMembers } from "../admin/access_confirmations.ts";
 import type { Node } from "../node.ts";
@@ -40,11 +34,8 @@ import {
   type ApiOperation,
   type Dispatcher,
 } from "../requests/dispatcher.ts";
-import { executeChange } from "../requests/level_raise.ts";
 import type { Call } from "../types.ts";
-
-/** Maximum number of logouts of one user that are stored among the rules. */
-const LOGOUT_ENTRIES_MAX = 200;
+import { executeCommand } from "../replica.ts";
 
 /** The operations on sessions. See access.proto. */
 export interface SessionOperations {
@@ -189,55 +180,8 @@ async function logOut(
       "Cannot log out: the session belongs to another user",
     );
   }
-  try {
-    if (!isLoggedOut(replica.access, session)) {
-      await executeChange({ replica, call }, encodeLogoutCommand(session));
-    }
-  } catch (error) {
-    const lacksLevel = isProglogError(error) &&
-      LEVEL_ERROR_KINDS.includes(error.details["kind"]);
-    if (!lacksLevel) throw error;
-    await storeLogoutEntry({ node, call }, session);
+  if (!isLoggedOut(replica.access, session)) {
+    await executeCommand(replica, encodeLogoutCommand(session));
   }
   return { unconfirmed: await findUnconfirmedMembers(node) };
-}
-
-/** Ends a session with an entry among the rules, while the feature level cannot rise. */
-async function storeLogoutEntry(
-  { node, call }: Pick<Context, "node" | "call">,
-  session: Session,
-): Promise<void> {
-  const { replica, clock } = node.raftGroup;
-  while (!isLoggedOut(replica.access, session)) {
-    const nowMs = Math.floor(clock.wallMs());
-    const entry = toLogoutEntry(session, nowMs);
-    checkLogoutCount(replica.access, { entry, nowMs });
-    const { revision } = replica.access;
-    const changes = [{ operation: "put", entry } as const];
-    try {
-      const command = encodeAccessCommand({ revision, changes });
-      await executeChange({ replica, call }, command);
-      break;
-    } catch (error) {
-      const isOutdated = isProglogError(error, "conflict") &&
-        replica.access.revision !== revision;
-      if (!isOutdated) throw error;
-    }
-  }
-}
-
-/** Throws if another logout would let one user fill the table of access. */
-function checkLogoutCount(
-  access: AccessView,
-  { entry, nowMs }: { readonly entry: Token; readonly nowMs: number },
-): void {
-  const kept = [...access.listOf("token", entry.subject)].filter((token) =>
-    isLogout(token) && token.untilMs + EXPIRED_TOKEN_KEPT_MS >= nowMs
-  );
-  if (kept.length < LOGOUT_ENTRIES_MAX) return;
-  throw new ProglogError(
-    "too_large",
-    `Cannot log out: until its feature level can rise, the cluster stores at most ${LOGOUT_ENTRIES_MAX} recent logouts of a user. To end all sessions, replace the password or token`,
-    { outcome: "not_done" },
-  );
 }

@@ -12,7 +12,6 @@ import type {
   AccessChange,
   AccessView,
 } from "../../../core/cluster/access/types.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
   AccessChangeRequest,
@@ -24,11 +23,6 @@ import { findUnconfirmedMembers } from "../admin/access_confirmations.ts";
 import { logNameBarrier } from "../barriers.ts";
 import { ANY_LOG, type Guard } from "../access/guard.ts";
 import type { Node } from "../node.ts";
-import {
-  executeChange,
-  previewFeature,
-  raiseForRequest,
-} from "../requests/level_raise.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { Call, Caller } from "../types.ts";
 import {
@@ -44,6 +38,7 @@ import { type CheckedChange, listChangeNotes } from "./notes.ts";
 import { listIssued, planChanges, toKey } from "./plan.ts";
 import { listRecoveryChanges } from "./recovery.ts";
 import { hashPasswords, resolveChanges } from "./resolve.ts";
+import { executeCommand } from "../replica.ts";
 
 /** Maximum number of changes that wait for their turn. */
 const QUEUED_CHANGES_MAX = 200_000;
@@ -191,22 +186,14 @@ export class AccessWriter {
       duplicate: false,
       checked: { context, changes: resolved, plan },
     };
-    if (plan.effects.length === 0) return result;
-    const scope = { replica, call };
-    // Older versions cannot decode a setting, even in a change that has no effect.
-    const hasSetting = resolved.some(({ entry }) => entry.kind === "setting");
-    if (task.dryRun) {
-      previewFeature(scope, hasSetting ? FEATURES.grantsOnly : FEATURES.access);
-      return result;
-    }
-    if (hasSetting) await raiseForRequest(scope, FEATURES.grantsOnly);
+    if (plan.effects.length === 0 || task.dryRun) return result;
     const command = encodeAccessCommand({
       revision,
       requestId,
       changes: resolved,
     });
     try {
-      const response = await executeChange(scope, command);
+      const response = await executeCommand(replica, command);
       return { ...result, revision: decodeAccessResponse(response) };
     } catch (error) {
       if (

@@ -2,7 +2,6 @@
  * Enables the archive of a cluster. The choice of an archive is permanent, so
  * every member must first prove that it can use it.
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import {
@@ -233,9 +232,6 @@ async function probeMember(
     return nodeId === id ? undefined : `${name} is unreachable at ${address}`;
   } catch (error) {
     if (!isProglogError(error)) throw error;
-    if (error.details["kind"] === "older_agent") {
-      return `${name} runs a version before ${FEATURES.packs.version}`;
-    }
     return error.code === "unavailable" || error.code === "deadline_exceeded"
       ? `${name} is unreachable: ${error.message}`
       : `${name}: ${error.message}`;

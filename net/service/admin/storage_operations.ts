@@ -29,12 +29,6 @@ import {
 } from "./enable_archive.ts";
 import { rethrowStoreError } from "./archive_probe.ts";
 import { authorizeExport } from "../access/rules/indirect_access.ts";
-import {
-  executeChange,
-  previewFeature,
-  withFeature,
-} from "../requests/level_raise.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { Logs } from "../../../core/cluster/logs/logs.ts";
 import { waitForCapacity } from "../records/fetch_stream.ts";
 import {
@@ -43,6 +37,7 @@ import {
 } from "../../../core/cluster/retention/plan_scope.ts";
 import { NO_EFFECT, type Plan } from "../../../core/cluster/retention/plan.ts";
 import type { LostRange } from "../../../core/pack/salvage.ts";
+import { executeCommand } from "../replica.ts";
 
 /** Maximum number of lost ranges in a response. */
 const LOST_RANGES_MAX = 1_000;
@@ -97,24 +92,14 @@ export function storageOperations(
         authorizeExport(node.guard, call.peer, log);
         return log;
       },
-      execute: ({ replica }, call, request: Plain<api.EnableArchiveRequest>) =>
-        withFeature(
-          { replica, call },
-          FEATURES.packs,
-          () => enableArchive(getContext(call), request),
-        ),
+      execute: (_, call, request: Plain<api.EnableArchiveRequest>) =>
+        enableArchive(getContext(call), request),
     }),
     checkArchive: dispatcher.onLeader({
       ...change,
       method: method.checkArchive,
-      execute: (
-        { replica },
-        call,
-        request: Plain<api.EnableArchiveRequest>,
-      ) => {
-        previewFeature({ replica, call }, FEATURES.packs);
-        return checkArchive(getContext(call), request);
-      },
+      execute: (_, call, request: Plain<api.EnableArchiveRequest>) =>
+        checkArchive(getContext(call), request),
     }),
     probeArchive: adminOperation(
       dispatcher,
@@ -160,8 +145,11 @@ function repairOperations(
     forkArchive: dispatcher.onLeader({
       ...change,
       method: method.forkArchive,
-      execute: (raftGroup, call) =>
-        awaitRepair(node, fork(raftGroup, getContext(call))),
+      execute: (_, call) =>
+        awaitRepair(
+          node,
+          getContext(call).storage.fork().catch(rethrowStoreError),
+        ),
     }),
     claimArchive: dispatcher.onLeader({
       ...change,
@@ -211,33 +199,22 @@ function describeChange(node: Node) {
   } as const;
 }
 
-function fork(
-  { replica }: RaftGroup,
-  { storage, call }: StorageContext,
-): Promise<Fields<api.ForkArchiveResponse>> {
-  return withFeature(
-    { replica, call },
-    FEATURES.archiveFork,
-    () => storage.fork().catch(rethrowStoreError),
-  );
-}
-
 async function configure(
   { replica }: RaftGroup,
-  { storage, call }: StorageContext,
+  { storage }: StorageContext,
   request: Plain<api.ConfigureRequest>,
 ): Promise<Fields<api.ConfigureResponse>> {
   const change = parseStorageSettings(request.settings ?? {});
   const command = encodeStorageCommand({ kind: "configure", change });
-  await executeChange({ replica, call }, command);
+  await executeCommand(replica, command);
   return { settings: storage.state.settings };
 }
 
 async function erase(
   { replica }: RaftGroup,
-  { storage, call }: StorageContext,
+  { storage }: StorageContext,
 ): Promise<Fields<api.EraseResponse>> {
-  await executeChange({ replica, call }, storage.createEraseCommand());
+  await executeCommand(replica, storage.createEraseCommand());
   return { erasureIndex: storage.state.erasure.index };
 }
 
@@ -251,14 +228,11 @@ async function acceptLoss(
   if (log !== "" && logId === undefined) {
     throw noSuchLogError(raftGroup, log, call.peer);
   }
-  const scope = { replica: raftGroup.replica, call };
   const checkLoss = (lost: readonly LostRange[]): void =>
     checkConfirmed(planLoss(lost), request);
-  const accept = () =>
-    storage.acceptLoss({ logId, dryRun, checkLoss }).catch(rethrowStoreError);
-  const lost =
-    await (dryRun ? accept() : withFeature(scope, FEATURES.lostPacks, accept));
-  if (dryRun && lost.length > 0) previewFeature(scope, FEATURES.lostPacks);
+  const lost = await storage.acceptLoss({ logId, dryRun, checkLoss }).catch(
+    rethrowStoreError,
+  );
   return {
     lostRangeCount: lost.length,
     lost: lost.slice(0, LOST_RANGES_MAX),

@@ -19,10 +19,10 @@ import {
   toGroupResource,
 } from "../kafka/consumer_groups/group_store.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { executeUnlessDryRun } from "../requests/level_raise.ts";
 import { updateShareQueues } from "../share_groups/share_queue.ts";
 import { applyConfigChanges } from "../topics/config_mapping.ts";
 import type { Call } from "../types.ts";
+import { executeCommand } from "../replica.ts";
 
 /**
  * Changes the settings of a group and of its queues, on the leader. A repeated request
@@ -47,7 +47,7 @@ export async function configureGroup(
     const settings = new Map([[CREATOR_KEY, call.peer.subject ?? ""]]);
     for (const key of keys) settings.set(key, after.get(key) ?? "");
     const command = encodeSettingsChange({ ...toSettingsRow(name), settings });
-    await executeUnlessDryRun({ replica, call }, command, { dryRun });
+    if (!dryRun) await executeCommand(replica, command);
   }
   if (!dryRun) await updateShareQueues(raftGroup, call, name, keys);
   return { configs: Object.fromEntries(after) };

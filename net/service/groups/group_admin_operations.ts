@@ -95,7 +95,7 @@ export function groupAdminOperations(
       { ...change, method: method.configure, execute: configureGroup },
     ),
     findConfigs: dispatcher.onRaftGroup((raftGroup, call, groupId) => {
-      // Released versions need no grant for this.
+      // Reading them needs no grant, but a denial applies.
       const group = { kind: "group", name: groupId } as const;
       checkNotDenied(raftGroup.guard, call.peer, group, "describe-configs");
       return readGroupConfigs(raftGroup.replica, groupId);

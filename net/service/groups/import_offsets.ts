@@ -1,5 +1,4 @@
 /** Stores the offsets that consumer groups have in another cluster, on the leader. */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { CommittedOffset } from "../../../core/cluster/groups/consumer_group_types.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -14,7 +13,6 @@ import * as access from "../kafka/consumer_groups/group_access.ts";
 import * as store from "../kafka/consumer_groups/group_store.ts";
 import { wrongLogIdError } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { raiseForRequest } from "../requests/level_raise.ts";
 import type { Call } from "../types.ts";
 
 interface Partition {
@@ -70,7 +68,7 @@ async function importGroup(
   request: Plain<api.ImportOffsetsRequest_Group> & { dryRun: boolean },
 ): Promise<Fields<api.ImportOffsetsResponse_Result>> {
   const { replica, leaderTerm, offsetWriter } = raftGroup;
-  const { consumerGroups: groups, featureGate } = replica;
+  const { consumerGroups: groups } = replica;
   const { name: groupId, dryRun } = request;
   const resolver = new access.PartitionResolver(raftGroup, call.peer, "admin");
   const owner = { ...call.peer, subject: request.owner };
@@ -92,10 +90,8 @@ async function importGroup(
     }
     return undefined;
   });
-  const isClosed = groups.isClosedToImports(groupId) &&
-    !featureGate.allows(FEATURES.importsByOffset);
   const isUsed = (logId: LogId): boolean =>
-    isClosed || groups.isOffsetUsed(identify(), logId);
+    groups.isOffsetUsed(identify(), logId);
   const usedTopics = new Set(
     new Set(request.offsets.map(({ topic }) => topic)).values()
       .filter((topic) => replica.topics.find(topic)?.logIds.some(isUsed)),
@@ -123,10 +119,6 @@ async function importGroup(
     return !isSame && !hasMoved(next);
   });
   if (offsets.length > 0 && !dryRun) {
-    const feature = groups.isUsed(groupId)
-      ? FEATURES.importsByOffset
-      : FEATURES.importedOffsets;
-    await raiseForRequest({ replica, call }, feature);
     const term = leaderTerm.confirmed ?? await leaderTerm.confirm();
     const commit = { group: identify(), offsets };
     const results = await offsetWriter.write(commit, term, "import");
@@ -140,7 +132,6 @@ async function importGroup(
   for (const { logId, offset } of valid.filter(hasMoved)) {
     const old = groups.getResumeOffset(identify(), logId);
     isMovedBehind ||= old !== undefined && old.offset < offset;
-    if (old === undefined && isClosed) failure ??= lacksLevelError();
   }
   const isPassed = ({ logId, offset }: CommittedOffset): boolean =>
     groups.isSelfStarted(identify(), logId) &&
@@ -170,13 +161,5 @@ function metadataError(partition: Partition): ProglogError {
     `Cannot store its offset in ${
       describeKafkaPartition(partition)
     }: the metadata exceeds ${COMMIT_METADATA_LENGTH_MAX} characters. Reset the group to that offset on the source, which removes the metadata`,
-  );
-}
-
-function lacksLevelError(): ProglogError {
-  const { level, version } = FEATURES.importsByOffset;
-  return new ProglogError(
-    "conflict",
-    `Cannot add offsets to a group that is in use: that needs feature level ${level}. Upgrade all nodes to ${version}, or set the offsets with \`proglog groups reset\``,
   );
 }

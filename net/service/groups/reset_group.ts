@@ -64,8 +64,6 @@ import {
   findOwner,
   identifyGroup,
 } from "../kafka/consumer_groups/group_store.ts";
-import { previewFeature, withFeature } from "../requests/level_raise.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { describeLog } from "../../../core/cluster/logs/log_descriptions.ts";
 import { requireTopic } from "../logs/live_topics.ts";
 import {
@@ -129,14 +127,8 @@ export async function resetGroup(
   }
   const { plan, ...totals } = planReset(raftGroup, identity, moves, pin);
   checkConfirmed(plan, request);
-  const scope = { replica: raftGroup.replica, call };
-  if (request.dryRun) previewFeature(scope, FEATURES.consumerGroups);
-  else {
-    await withFeature(
-      scope,
-      FEATURES.consumerGroups,
-      () => commitMoves(raftGroup, call, { request, plan, moves }),
-    );
+  if (!request.dryRun) {
+    await commitMoves(raftGroup, call, { request, plan, moves });
   }
   return {
     ...totals,
@@ -180,15 +172,7 @@ export async function shiftGroup(
   }
   const { plan, ...totals } = planReset(raftGroup, identity, moves, pin);
   checkConfirmed(plan, request);
-  const scope = { replica: raftGroup.replica, call };
-  if (request.dryRun) previewFeature(scope, FEATURES.relativeResets);
-  else {
-    await withFeature(
-      scope,
-      FEATURES.relativeResets,
-      () => commitShifts(raftGroup, { identity, plan, moves }),
-    );
-  }
+  if (!request.dryRun) await commitShifts(raftGroup, { identity, plan, moves });
   const omittedCount = targets.length - moves.length;
   const remarks = omittedCount === 0 ? plan.remarks : [
     ...plan.remarks,

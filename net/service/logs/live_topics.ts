@@ -1,13 +1,10 @@
 /** Finds and removes topics, which a request on one of their logs may also do. */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
-import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
 import { encodeTopicCommand } from "../../../core/cluster/topics/topic_commands.ts";
 import type { Topic } from "../../../core/cluster/topics/topics.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { isLogExpired } from "./live_logs.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { executeCommand } from "../replica.ts";
-import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 /** Returns a topic. Throws `not_found` if it is missing or has expired. */
 export function requireTopic(raftGroup: RaftGroup, name: string): Topic {
@@ -44,13 +41,7 @@ export async function removeTopic(
   const ids = new Set(logIds);
   const cursors = [...replica.cursors.values()]
     .filter(({ logId }) => ids.has(logId));
-  const command = replica.features.level >= FEATURES.topics.level
-    ? encodeTopicCommand({ kind: "delete", logIds })
-    : {
-      section: LOGS,
-      bytes: encodeLogCommand({ kind: "delete", id: logIds[0]! }),
-    };
-  await executeCommand(replica, command);
+  await executeCommand(replica, encodeTopicCommand({ kind: "delete", logIds }));
   for (const id of new Set(cursors.map(({ logId }) => logId))) {
     consumers.queues.logChanged(id);
   }

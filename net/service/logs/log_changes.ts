@@ -1,8 +1,6 @@
 /** Creates, describes, alters, deletes and renames a log on the leader. */
 import { ByteReader } from "../../../core/bytes/byte_codec.ts";
 import { checkLogCommand } from "../../../core/cluster/topics/compaction_rules.ts";
-import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isReservedLabel } from "../../../core/cluster/features/feature_state.ts";
 import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import {
@@ -43,16 +41,9 @@ import {
   toLogChange,
 } from "./log_info.ts";
 import { planAlteration, planWholeTopic, withCursors } from "./log_plans.ts";
-import { completeDeadLetterLogRename, renameLog } from "./rename_log.ts";
+import { renameLog } from "./rename_log.ts";
 import { addTransactionRemarks } from "./transaction_remarks.ts";
 import { redactLog } from "./log_access.ts";
-import {
-  executeChange,
-  previewFeature,
-  raiseForRequest,
-  withFeature,
-} from "../requests/level_raise.ts";
-import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { LOGS } from "../../../core/cluster/section_tags.ts";
 import { removeTopic, requireTopic } from "./live_topics.ts";
 import {
@@ -129,7 +120,7 @@ export async function createLog(
   if (existingId !== undefined && isLogExpired(raftGroup.replica, existingId)) {
     await execute(raftGroup, { kind: "delete", id: existingId });
   }
-  const result = await executeForCall(raftGroup, call, {
+  const result = await execute(raftGroup, {
     kind: "create",
     name,
     createdBy: call.peer.subject ?? "",
@@ -176,19 +167,15 @@ export async function alterLog(
     ...(request.defaultMs && { retentionMs: "default" }),
   };
   checkLabels(log, change);
-  checkRules(raftGroup, { kind: "alter", id: log.id, change });
+  const command = { kind: "alter", id: log.id, change } as const;
+  checkRules(raftGroup, command);
   const effect = findTopicEffect(raftGroup.replica, log.id, change);
   const logPlan = await planAlteration(raftGroup, call, log, change);
   const plan = { ...logPlan, remarks: [...logPlan.remarks, ...effect.remarks] };
   checkConfirmed(plan, request);
-  const command = { kind: "alter", id: log.id, change } as const;
-  if (request.dryRun) {
-    const scope = { replica: raftGroup.replica, call };
-    if (setsCompaction(command)) previewFeature(scope, COMPACTION_FEATURE);
-    previewFeature(scope, toCommand(command));
-  } else {
+  if (!request.dryRun) {
     throwIfRejected(plan);
-    await executeForCall(raftGroup, call, command);
+    await execute(raftGroup, command);
     // Partitions that are added from now on inherit the change.
     await extendPartitions(raftGroup, effect);
     // The change may have completed the restore of the log.
@@ -284,16 +271,9 @@ export async function handleRename(
     newName: parseLogName(request.newName),
     caller: call.peer,
   };
-  const renamedId = await completeDeadLetterLogRename(raftGroup, renameOptions);
-  if (renamedId !== undefined) return describeById(raftGroup, renamedId);
   const { id } = requireLog(raftGroup, call, request);
-  const command = { kind: "rename", id, name: renameOptions.newName } as const;
-  checkRules(raftGroup, command);
-  const cold = await withFeature(
-    { replica: raftGroup.replica, call },
-    toCommand(command),
-    () => renameLog(raftGroup, id, renameOptions),
-  );
+  checkRules(raftGroup, { kind: "rename", id, name: renameOptions.newName });
+  const cold = await renameLog(raftGroup, id, renameOptions);
   return cold ?? describeById(raftGroup, id);
 }
 
@@ -322,41 +302,22 @@ function describeById(raftGroup: RaftGroup, id: LogId): LogInfo {
   );
 }
 
-/** Executes a command that may raise the feature level, and reports that to the caller. */
-async function executeForCall(
-  raftGroup: RaftGroup,
-  call: Call,
-  command: LogCommand,
-): Promise<Uint8Array> {
-  checkRules(raftGroup, command);
-  const scope = { replica: raftGroup.replica, call };
-  if (setsCompaction(command)) await raiseForRequest(scope, COMPACTION_FEATURE);
-  return await executeChange(scope, toCommand(command));
-}
-
-/** Executes a command that needs no feature beyond those in use. */
+/** Checks and executes a command, and returns its response. */
 async function execute(
   raftGroup: RaftGroup,
   command: LogCommand,
-): Promise<void> {
+): Promise<Uint8Array> {
   checkRules(raftGroup, command);
-  await executeCommand(raftGroup.replica, toCommand(command));
+  const bytes = encodeLogCommand(command);
+  const response = await executeCommand(raftGroup.replica, {
+    section: LOGS,
+    bytes,
+  });
   if (command.kind === "delete") {
     raftGroup.consumers.queues.logChanged(command.id);
   }
+  return response;
 }
-
-function toCommand(command: LogCommand): Command {
-  return { section: LOGS, bytes: encodeLogCommand(command) };
-}
-
-function setsCompaction(command: LogCommand): boolean {
-  return "change" in command &&
-    Boolean(command.change.labels?.get(COMPACTION_LABELS.mode));
-}
-
-/** Compaction happens in packs, so it needs their feature level. */
-const COMPACTION_FEATURE = { ...FEATURES.packs, name: "compaction" };
 
 /** Throws `invalid_argument` if a command breaks a rule of settings, compaction or topics. */
 function checkRules({ replica }: RaftGroup, command: LogCommand): void {

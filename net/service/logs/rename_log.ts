@@ -1,36 +1,22 @@
-/**
- * Renames a log together with its dead-letter log.
- *
- * Version 0.2.0 did not rename the dead-letter log, so existing scripts rename
- * it in a second request. The label `FORMER_NAME_LABEL` lets that request find
- * the log under its new name.
- */
+/** Renames a log together with its dead-letter log. */
 import {
-  DEAD_LETTER_LOG_SUFFIX,
   deadLetterLogName,
   findDeadLetterLog,
 } from "../../../core/cluster/queues/dead_letter_log.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
-import {
-  encodeLogCommand,
-  type LogCommand,
-} from "../../../core/cluster/logs/log_commands.ts";
+import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
 import type { LogState } from "../../../core/cluster/logs/logs.ts";
-import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import { type Cold, isCold, whenWarm } from "../../../core/cold_read.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { decodeLetterHead } from "../../../core/log/record/dead_letter.ts";
 import { decodeRecord } from "../../../core/log/record/record_walk.ts";
-import { DEFAULT_LOG, isShortName } from "../../../core/names.ts";
+import { DEFAULT_LOG } from "../../../core/names.ts";
 import { readUnlessLost } from "../../../core/pack/lost_records.ts";
 import { executeCommand, readNextRecord } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { authorizeRename } from "../access/rules/indirect_access.ts";
 import { LOGS } from "../../../core/cluster/section_tags.ts";
-
-const FORMER_NAME_LABEL = LOG_SETTINGS.formerName.label;
 
 /** A request to rename a log. */
 export interface RenameOptions {
@@ -49,82 +35,39 @@ export async function renameLog(
   id: LogId,
   options: RenameOptions,
 ): Promise<Cold | undefined> {
-  // The dead-letter log must keep its name if the level cannot be raised.
-  if (!isShortName(options.newName)) {
-    await raftGroup.replica.featureGate.require(FEATURES.longNames);
-  }
-  const command = { kind: "rename", id, name: options.newName } as const;
+  const { newName } = options;
   const canRename = options.name !== DEFAULT_LOG &&
-    raftGroup.replica.logs.findId(options.newName) === undefined;
+    raftGroup.replica.logs.findId(newName) === undefined;
   const deadLetterLog = canRename
     ? findDeadLetterLogToRename(raftGroup, id, options)
     : undefined;
   if (isCold(deadLetterLog)) return deadLetterLog;
   if (deadLetterLog === undefined) {
-    await execute(raftGroup, command);
+    await rename(raftGroup, id, newName);
     // The dead-letter log may have been created while the command was in
     // flight.
     const created = await whenWarm(() =>
       findDeadLetterLogToRename(raftGroup, id, options)
     );
     if (created !== undefined) {
-      await renameDeadLetterLog(raftGroup, created, options);
+      await rename(raftGroup, created.id, deadLetterLogName(newName));
     }
     return undefined;
   }
   // Both renames are proposed in the same turn of the event loop, so that no
   // dead-letter log can be created under the new name between them.
   const [logResult, deadLetterLogResult] = await Promise.allSettled([
-    execute(raftGroup, command),
-    renameDeadLetterLog(raftGroup, deadLetterLog, options),
+    rename(raftGroup, id, newName),
+    rename(raftGroup, deadLetterLog.id, deadLetterLogName(newName)),
   ]);
   if (logResult.status === "rejected") {
     if (isProglogError(logResult.reason, "already_exists")) {
-      await renameAndLabel(raftGroup, deadLetterLog.id, {
-        name: deadLetterLog.name,
-        formerName: "",
-      });
+      await rename(raftGroup, deadLetterLog.id, deadLetterLog.name);
     }
     throw logResult.reason;
   }
   if (deadLetterLogResult.status === "rejected") {
     throw deadLetterLogResult.reason;
-  }
-  return undefined;
-}
-
-/**
- * Completes a request to rename a dead-letter log that was already renamed
- * together with its parent log, and returns its ID. Returns undefined for any
- * other request.
- */
-export async function completeDeadLetterLogRename(
-  raftGroup: RaftGroup,
-  { name, newName, caller }: RenameOptions,
-): Promise<LogId | undefined> {
-  if (!name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return undefined;
-  const { logs } = raftGroup.replica;
-  const hadRequestedName = (log: LogState | undefined) =>
-    log?.labels.get(FORMER_NAME_LABEL) === name;
-  const targetId = logs.findId(newName);
-  if (targetId !== undefined && hadRequestedName(logs.get(targetId))) {
-    await execute(raftGroup, labelCommand(targetId, ""));
-    return targetId;
-  }
-  if (logs.findId(name) !== undefined || targetId !== undefined) {
-    return undefined;
-  }
-  for (const log of logs.labeledLogs()) {
-    if (hadRequestedName(log)) {
-      raftGroup.guard.authorize(caller, log.name, "admin");
-      authorizeRename(raftGroup.guard, caller, { name: log.name, newName });
-      await renameAndLabel(raftGroup, log.id, {
-        name: newName,
-        formerName: "",
-      });
-      return log.id;
-    }
-    await raftGroup.timeSlicer.yieldIfDue();
   }
   return undefined;
 }
@@ -177,44 +120,12 @@ export function startsWithDeadLetter(
   return decodeLetterHead(record) !== undefined;
 }
 
-function renameDeadLetterLog(
-  raftGroup: RaftGroup,
-  deadLetterLog: LogState,
-  { newName }: RenameOptions,
-): Promise<void> {
-  const name = deadLetterLogName(newName);
-  return renameAndLabel(raftGroup, deadLetterLog.id, {
-    name,
-    formerName: deadLetterLog.name,
-  });
-}
-
-async function renameAndLabel(
-  raftGroup: RaftGroup,
+async function rename(
+  { replica, consumers }: RaftGroup,
   id: LogId,
-  { name, formerName }: { readonly name: string; readonly formerName: string },
+  name: string,
 ): Promise<void> {
-  await execute(raftGroup, { kind: "rename", id, name });
-  try {
-    await execute(raftGroup, labelCommand(id, formerName));
-  } catch (error) {
-    // The log has no capacity for another label. The rename itself has succeeded.
-    if (!isProglogError(error, "too_large")) throw error;
-  }
-}
-
-function labelCommand(id: LogId, formerName: string): LogCommand {
-  const labels = new Map([[FORMER_NAME_LABEL, formerName]]);
-  return { kind: "alter", id, change: { labels } };
-}
-
-async function execute(
-  raftGroup: RaftGroup,
-  command: LogCommand,
-): Promise<void> {
-  const bytes = encodeLogCommand(command);
-  await executeCommand(raftGroup.replica, { section: LOGS, bytes });
-  if (command.kind === "rename") {
-    raftGroup.consumers.queues.logChanged(command.id);
-  }
+  const bytes = encodeLogCommand({ kind: "rename", id, name });
+  await executeCommand(replica, { section: LOGS, bytes });
+  consumers.queues.logChanged(id);
 }

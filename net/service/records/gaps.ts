@@ -26,7 +26,7 @@ export type CoveringBatch = Pick<FetchResponse, "batch" | "selection">;
 export function gapError(from: number): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Cannot read offset ${from} with this client: the topic has a gap there, from compaction or an aborted transaction; upgrade the client to 0.4.0 or later, or set accepts_gaps in the request`,
+    `Cannot read offset ${from} with this client: the topic has a gap there, from compaction or an aborted transaction; set accepts_gaps in the request`,
     { details: { kind: "gaps_not_accepted" } },
   );
 }

@@ -2,7 +2,6 @@
  * Imports the record batches of another Kafka cluster at their offsets. Every run of
  * consecutive offsets expects the end of the previous one, so a failure leaves a prefix.
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { Logs } from "../../../core/cluster/logs/logs.ts";
 import { isRetentionPaused } from "../../../core/cluster/logs/retention_pause.ts";
 import {
@@ -21,7 +20,6 @@ import {
 import { getLogId } from "../logs/live_logs.ts";
 import type { ServedLog } from "../replica.ts";
 import type { Dispatcher } from "../requests/dispatcher.ts";
-import { raiseForRequest } from "../requests/level_raise.ts";
 import type { Call, ProduceRequest, ProduceResponse } from "../types.ts";
 import { admitAppend, requiresKeys } from "./admit_append.ts";
 import { cancelledError } from "./produce.ts";
@@ -56,7 +54,6 @@ export async function importBatches(
     const message = "Cannot import: set expect_next_offset, and no records";
     throw new ProglogError("invalid_argument", message);
   }
-  await raiseForRequest({ replica, call }, FEATURES.imports);
   let end = from;
   try {
     for await (const runs of decodeRuns(dispatcher, request, from)) {

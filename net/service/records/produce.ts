@@ -145,10 +145,11 @@ async function appendNow(
       nowMs: raftGroup.clock.wallMs(),
     }));
     if (error !== undefined) throw error;
-    const { featureGate, topics } = raftGroup.replica;
-    const accepted = await (offsetDeltas === undefined
-      ? log.propose(trace === undefined ? proposal : { ...proposal, trace })
-      : appendSparse({ log, featureGate }, proposal, offsetDeltas));
+    const { topics } = raftGroup.replica;
+    const accepted =
+      await (offsetDeltas === undefined
+        ? log.propose(trace === undefined ? proposal : { ...proposal, trace })
+        : appendSparse(log, proposal, offsetDeltas));
     trace?.annotate({
       fields: {
         "proglog.log": name,

@@ -3,7 +3,6 @@
  * Each run of consecutive offsets becomes one entry. Every run expects the end
  * of the previous one, so a failure leaves a prefix of the records in the log.
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { Accepted, Proposal } from "../../../core/cluster/proposal.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { APPEND_RUNS_MAX } from "../../../core/limits.ts";
@@ -12,7 +11,7 @@ import {
   toRuns,
 } from "../../../core/log/record/batch_offsets.ts";
 import { skipRecords } from "../../../core/log/record/record_walk.ts";
-import type { GroupReplica, ServedLog } from "../replica.ts";
+import type { ServedLog } from "../replica.ts";
 
 /** A proposal that applies only at a certain end of its log. */
 export type RunProposal = Proposal & {
@@ -45,9 +44,7 @@ export function toRunProposals(
  * If only some of them are appended, it throws `outcome_unknown`.
  */
 export async function appendSparse(
-  { log, featureGate }: Pick<GroupReplica, "featureGate"> & {
-    readonly log: ServedLog;
-  },
+  log: ServedLog,
   proposal: Proposal,
   offsetDeltas: readonly number[],
 ): Promise<Accepted> {
@@ -66,7 +63,6 @@ export async function appendSparse(
     );
   }
   if (!log.mayHaveGaps) throw invalidDeltasError("the topic is not compacted");
-  await featureGate.require(FEATURES.packs);
   const proposals = toRunProposals(records, { from, runs });
   const results = await Promise.allSettled(proposeInOrder(log, proposals));
   const [first] = results;

@@ -24,8 +24,6 @@ import type {
 } from "./leader_transport.ts";
 import { type RetryEnvironment, RetryState } from "./retries.ts";
 import { readStamp, type WriteFences } from "./write_fences.ts";
-import { reportRaise } from "./level_raise.ts";
-import type { FeatureLevelRaise } from "../../../core/cluster/features/level_raise.ts";
 
 /** Whether the leader is this node or another one. */
 export type LeaderLocation =
@@ -165,15 +163,8 @@ export class Forwarder {
       throw deadlineError();
     }
     const clusterId = this.leaders.clusterId ?? "";
-    const onLevelRaise = (raise: FeatureLevelRaise): void =>
-      reportRaise(call, raise);
     const send = (call: ForwardedCall): Promise<Response> =>
-      connection.unary(method, task.request, {
-        call,
-        clusterId,
-        deadlineMs,
-        onLevelRaise,
-      });
+      connection.unary(method, task.request, { call, clusterId, deadlineMs });
     const { authorize } = task;
     if (authorize === undefined) return await send(call);
     return await sendWhileAuthorized(call, { accessWatcher, authorize, send });

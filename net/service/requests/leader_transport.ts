@@ -5,14 +5,13 @@
 import type { ProglogError } from "../../../core/errors.ts";
 import type { ApiMethod } from "../../rpc/types.ts";
 import type { Call } from "../types.ts";
-import type { FeatureLevelRaise } from "../../../core/cluster/features/level_raise.ts";
 
 /**
  * The parts of a call that forwarding needs. It may represent a batch of calls.
  */
 export type ForwardedCall = Pick<
   Call,
-  "trace" | "peer" | "metadata" | "trailers" | "deadlineMs" | "signal"
+  "trace" | "peer" | "metadata" | "deadlineMs" | "signal"
 >;
 
 /** The context of a forwarded request. */
@@ -28,8 +27,6 @@ export interface ForwardOptions {
    * deadline.
    */
   readonly deadlineMs: number | undefined;
-  /** Called if the response of a unary request reports a raise of the feature level. */
-  readonly onLevelRaise?: (raise: FeatureLevelRaise) => void;
 }
 
 /** A pool of connections to other nodes. All failures are `ProglogError`s. */

@@ -105,9 +105,9 @@ export function parseOutcome(
 }
 
 /**
- * Returns the header that stores a state. Version 0.2.0 reads only one token, and
- * ignores the field with the earlier tokens of a batch. Version 0.5.0 does not
- * write `later`, so all appends of its batches appear to end with the batch.
+ * Returns the header that stores a state. `token` is that of the batch's last append,
+ * and `earlier` has those of the others. In a stored header without `later`, all
+ * appends appear to end with the batch.
  */
 export function encodeState(state: AppendState): RecordHeader {
   const { tokens = [], closedAt, outcome, writerSequence } = state;

@@ -13,7 +13,6 @@
  * further requests are then deferred until the batch completes, so that a busy
  * producer cannot starve it.
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { RecordReader } from "../../../core/cluster/streams/state_headers.ts";
 import {
   isProglogError,
@@ -210,7 +209,7 @@ export class StreamAppender {
     const log = describeLog(this.#raftGroup.replica, state);
     checkNotCompacted(log);
     requireRestored(this.#raftGroup.replica, state.id);
-    const { features, streamBases } = this.#raftGroup.replica;
+    const { streamBases } = this.#raftGroup.replica;
     const served = this.#raftGroup.log(name)!;
     const read = localReader(
       served,
@@ -231,10 +230,8 @@ export class StreamAppender {
     const appends = pendingAppends.map(({ append }) => append);
     const batch = new AppendBatch(await tail.snapshot(log, read, appends));
     const responses = appends.map((append) => batch.add(append));
-    const allowsDelta = features.level >= FEATURES.streamDeltas.level &&
-      streamBases.hasRoom;
     const encoded = batch.encode(
-      allowsDelta ? tail.findChain(served.lowestOffset) : undefined,
+      streamBases.hasRoom ? tail.findChain(served.lowestOffset) : undefined,
     );
     return { responses, write: encoded && { ...encoded, log, tail } };
   }

@@ -22,8 +22,7 @@ export interface StreamOperations {
   readonly authorize: (call: Call, log: string, action: Action) => void;
   /**
    * Makes one attempt to append, on the leader. After `outcome_unknown`, the
-   * caller may resend the request with `isRetry` set. Throws `not_found` with
-   * the kind "older_agent" if the leader runs a version without this operation.
+   * caller may resend the request with `isRetry` set.
    */
   readonly append: UnaryOperation<StreamAppendRequest, StreamAppendResponse>;
   /**

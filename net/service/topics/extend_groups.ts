@@ -3,7 +3,6 @@
  * without a committed offset starts at the end by default. It may discover a partition
  * minutes after the producers, and would skip the records that they have written by then.
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { StoredGroup } from "../../../core/cluster/groups/consumer_group_types.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -35,8 +34,7 @@ export async function extendGroups(
 ): Promise<GroupFailure[]> {
   const { replica, timeSlicer } = raftGroup;
   const logIds = findLiveTopic(raftGroup, name)?.logIds;
-  const hasImports = replica.features.level >= FEATURES.importsByOffset.level;
-  if (logIds === undefined || !hasImports) return [];
+  if (logIds === undefined) return [];
   const earlier = new Set(logIds.slice(0, previousCount));
   const added = logIds.slice(previousCount);
   const extensions: Promise<GroupFailure | undefined>[] = [];

@@ -1,11 +1,5 @@
-/**
- * Creates, describes, grows, configures and deletes a topic on the leader. A topic
- * of one partition without a configuration needs no feature level.
- */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
+/** Creates, describes, grows, configures and deletes a topic on the leader. */
 import { findIgnoredConfigs } from "../../../core/cluster/logs/ignored_configs.ts";
-import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import type { Command } from "../../../core/cluster/replicated_state.ts";
 import {
   encodeTopicCommand,
   type TopicCommand,
@@ -47,13 +41,6 @@ import {
 } from "./config_mapping.ts";
 import { findTopicClaims } from "../limits/table_claims.ts";
 import { redactTopic } from "../logs/log_access.ts";
-import {
-  executeChange,
-  executeUnlessDryRun,
-  previewFeature,
-  withFeature,
-} from "../requests/level_raise.ts";
-import { LOGS } from "../../../core/cluster/section_tags.ts";
 import { authorizeResource } from "../access/ownership.ts";
 import {
   findLiveTopic,
@@ -63,6 +50,7 @@ import {
   requireTopic,
 } from "../logs/live_topics.ts";
 import { checkConfirmed } from "../../../core/cluster/retention/plan_scope.ts";
+import { executeCommand } from "../replica.ts";
 
 /** The description of a topic, without its records. */
 export type TopicInfo = Pick<
@@ -115,9 +103,8 @@ export async function createTopic(
     configs,
   } as const;
   check(raftGroup, command);
-  const scope = { replica: raftGroup.replica, call };
-  await executeUnlessDryRun(scope, encodeCreation(command), request);
   if (dryRun) return preview;
+  await executeCommand(raftGroup.replica, encodeTopicCommand(command));
   warnOfIgnoredConfigs(raftGroup, { name, configs, keys: configs.keys() });
   return describeTopic(raftGroup, requireTopic(raftGroup, name));
 }
@@ -137,17 +124,6 @@ function warnOfIgnoredConfigs(
     topic: name,
     reason: warnings.join(". "),
   });
-}
-
-function encodeCreation(
-  command: Extract<TopicCommand, { kind: "create" }>,
-): Command {
-  const { kind, name, createdBy, partitionCount, configs } = command;
-  if (partitionCount > 1 || configs.size > 0) {
-    return encodeTopicCommand(command);
-  }
-  const bytes = encodeLogCommand({ kind, name, createdBy, change: {} });
-  return { section: LOGS, bytes };
 }
 
 function parseConfigs(values: Readonly<Record<string, string>>): TopicConfigs {
@@ -187,10 +163,7 @@ export async function adoptTopic(
     configs: parseConfigs(configs),
   } as const;
   check(raftGroup, command);
-  await executeChange(
-    { replica: raftGroup.replica, call },
-    encodeTopicCommand(command),
-  );
+  await executeCommand(raftGroup.replica, encodeTopicCommand(command));
   return describeTopic(raftGroup, requireTopic(raftGroup, name));
 }
 
@@ -222,9 +195,8 @@ export async function growTopic(
     partitionCount,
   } as const;
   check(raftGroup, command);
-  const scope = { replica: raftGroup.replica, call };
-  await executeUnlessDryRun(scope, encodeTopicCommand(command), { dryRun });
   if (dryRun) return info;
+  await executeCommand(raftGroup.replica, encodeTopicCommand(command));
   const { previousCount } = command;
   const growth = { name, previousCount, partitionCount };
   const warnings = await extendReaders(raftGroup, call.peer, growth);
@@ -311,9 +283,8 @@ export async function configureTopic(
       : undefined;
     if (plan !== undefined) checkConfirmed(plan, request);
     try {
-      const scope = { replica: raftGroup.replica, call };
-      await executeUnlessDryRun(scope, encodeTopicCommand(command), { dryRun });
       if (!dryRun) {
+        await executeCommand(raftGroup.replica, encodeTopicCommand(command));
         // Some clients set the same values periodically.
         const changed = [...keys].filter((key) =>
           configs.get(key) !== before.get(key)
@@ -346,28 +317,8 @@ export async function deleteTopic(
   );
   if (expectId !== 0 && expectId !== info.id) throw noSuchTopicError(name);
   check(raftGroup, { kind: "delete", logIds: topic.logIds });
-  const scope = { replica: raftGroup.replica, call };
-  if (dryRun) {
-    previewFeature(scope, FEATURES.topics);
-    return info;
-  }
-  await withFeature(scope, FEATURES.topics, () => tryRaiseLevel(raftGroup));
-  await removeTopic(raftGroup, topic);
+  if (!dryRun) await removeTopic(raftGroup, topic);
   return info;
-}
-
-/**
- * Raises the feature level if that is allowed. Only then is the time of a deletion
- * recorded, which lets idempotent producers continue in a recreated topic.
- */
-async function tryRaiseLevel({ replica }: RaftGroup): Promise<void> {
-  try {
-    await replica.featureGate.require(FEATURES.topics);
-  } catch (error) {
-    const isBlocked = isProglogError(error) &&
-      `${error.details["kind"]}`.startsWith("feature_");
-    if (!isBlocked) throw error;
-  }
 }
 
 /** Returns the description of a topic that exists. */

@@ -5,7 +5,6 @@
  * Topic IDs cannot serve this purpose: a client that learns a new ID continues at its
  * old offset. One that learns a new epoch asks where the old one ended (KIP-320).
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import {
   ORIGIN_LABEL,
   parseOrigin,
@@ -15,7 +14,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { GroupReplica } from "../replica.ts";
 
-/** The epoch of a client that knows none, and of topics below the feature level. */
+/** The epoch of a client that knows none. */
 export const NO_EPOCH = -1;
 /**
  * The lowest epoch. Smaller ones are defaults of clients, or come from a Kafka
@@ -23,15 +22,11 @@ export const NO_EPOCH = -1;
  */
 const EPOCH_MIN = 2 ** 30;
 
-/**
- * Returns the epoch of the topic that contains a log. It needs a feature level,
- * because clients ignore the metadata of a node that reports a lower epoch.
- */
+/** Returns the epoch of the topic that contains a log. */
 export function getTopicEpoch(
-  { features, topics }: Pick<GroupReplica, "features" | "topics">,
+  { topics }: Pick<GroupReplica, "topics">,
   logId: LogId,
 ): number {
-  if (features.level < FEATURES.topicEpochs.level) return NO_EPOCH;
   const firstLogId = topics.findByLog(logId)?.topic.logIds[0] ?? logId;
   return toEpoch(firstLogId);
 }
@@ -64,9 +59,7 @@ export function isOtherEpoch(
   topic: { readonly epoch: number },
   clientEpoch: number = NO_EPOCH,
 ): boolean {
-  const { epoch } = topic;
-  return epoch !== NO_EPOCH && clientEpoch >= EPOCH_MIN &&
-    clientEpoch !== epoch;
+  return clientEpoch >= EPOCH_MIN && clientEpoch !== topic.epoch;
 }
 
 /** Returns the error for a position in an earlier topic of the same name. */

@@ -29,10 +29,7 @@ import { FRAME_PAYLOAD_MAX_BYTES } from "./link_limits.ts";
 const FRAME_HEADER_BYTES = 5;
 /** The size from which the rest of a payload is worth a read of its own. */
 const DIRECT_READ_BYTES_MIN = 32 * 1024;
-/**
- * The ping payload that announces a shutdown. Older versions treat it as an
- * ordinary ping.
- */
+/** The ping payload that announces a shutdown. */
 export const SHUTDOWN_PAYLOAD = 1;
 
 /** The frame kinds, indexed by their code on the wire. */

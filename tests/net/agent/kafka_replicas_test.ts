@@ -123,7 +123,7 @@ Deno.test("chooseFollower() offloads a consumer unless its rack has a replica", 
 
 Deno.test("chooseFollower() offloads only to a follower that has accepted and can be addressed", () => {
   const rows = {
-    "an older version": { tags: { kafka_offload: undefined } },
+    "no offload tag": { tags: { kafka_offload: undefined } },
     "the leader's address": { tags: { kafka_addr: "a:1" } },
     "only announced": { offload: { isActive: true, isRedirecting: false } },
   };
@@ -150,10 +150,12 @@ Deno.test("chooseFollower() gives each offloaded connection to one follower, in 
     );
   const [b, c] = ids.map(toBrokerId);
   const [first, second] = [{}, {}];
-  assert.deepEqual([first, second, second, {}].map(choose), [[b, b], [c, c], [
-    c,
-    c,
-  ], [b, b]]);
+  assert.deepEqual([first, second, second, {}].map(choose), [
+    [b, b],
+    [c, c],
+    [c, c],
+    [b, b],
+  ]);
 });
 
 Deno.test("mayServeAsFollower() admits any rack while the node is fit and the offload lasts", () => {

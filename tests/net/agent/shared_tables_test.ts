@@ -120,20 +120,6 @@ for (const table of TABLE_NAMES) {
     }));
 }
 
-Deno.test("usage and the table metrics count the idempotency keys below feature level 14", () =>
-  withTenants({ featureLevelPin: 13 }, async ({ filler, run, scrape }) => {
-    const appends = [{ log: "default", records: [{ value: "job" }] }];
-    await filler.client.transact({ idempotencyKey: "k", appends });
-    assert.match(
-      (await run("cluster usage")).out,
-      /idempotency_keys\D+1\D+100,?000/,
-    );
-    assert.match(
-      await scrape(),
-      /^proglog_table_entries\{table="idempotency_keys"\} 1$/m,
-    );
-  }));
-
 Deno.test("a quota holds for concurrent requests, and a reload changes it", async () => {
   for (const resource of REPLICATED_TABLES) {
     const toRules = (max: number) => [{ subject: "nobody", resource, max }];
@@ -267,31 +253,24 @@ Deno.test("dead letters are written and retried for the subject that has filled 
     },
   ));
 
-Deno.test("a retry or requeue that fails at a limit appends no job", () =>
-  withTenants(
-    { tableLimits: { cursors: 1 }, featureLevelPin: 6 },
-    async ({ filler: { client } }) => {
-      await createJob(client);
-      await new TestWorker(client).kill(1);
-      const error = {
-        code: "too_large",
-        message: /limit of 1 cursor .* pinned at level 6/,
-      };
-      await assert.rejects(
-        client.queues.retryJobs({ ...MAIL, offsets: [0] }),
-        error,
-      );
-      await assert.rejects(client.queues.requeue("jobs"), error);
-      assert.deepEqual(await readValues(client), ["a"]);
-    },
-  ));
+Deno.test("a requeue that fails at a limit appends no job", () => {
+  const tableLimits = { cursors: 1 };
+  return withTenants({ tableLimits }, async ({ filler: { client } }) => {
+    await createJob(client);
+    await new TestWorker(client).kill(1);
+    tableLimits.cursors = 0;
+    await assert.rejects(client.queues.requeue("jobs"), { code: "too_large" });
+    assert.deepEqual(await readValues(client), ["a"]);
+  });
+});
 
-Deno.test("a dead job that cannot be stored is reported until the headroom is available", () =>
-  withTenants(
-    { tableLimits: { logs: 1 } },
+Deno.test("a dead job that cannot be stored is reported until its table has room", () => {
+  const tableLimits = { logs: 1 };
+  return withTenants(
+    { tableLimits },
     async ({ other: { client }, run, scrape, lines }) => {
-      assert.equal((await run("cluster feature-level pin 6")).code, 0);
       await createJob(client);
+      tableLimits.logs = 0;
       await client.queues.discardJobs({ ...MAIL, offsets: [0] });
       const worker = new TestWorker(client);
       await until(
@@ -317,16 +296,16 @@ Deno.test("a dead job that cannot be stored is reported until the headroom is av
           .length,
         1,
       );
-      await run("cluster feature-level unpin");
+      tableLimits.logs = 1;
       await until(
         "the job is finished",
         async () => (await worker.info()).open === 0,
       );
       const { deadLetters, unwrittenLetters } = await worker.info();
       assert.deepEqual([deadLetters, unwrittenLetters], [1, undefined]);
-      assert.equal((await client.status()).featureLevel?.level, 7);
     },
-  ));
+  );
+});
 
 Deno.test("status, usage and the metrics show the memory budget and its pools", () =>
   withTenants({ memoryBudgetBytes: 2 ** 30 }, async ({ run, scrape }) => {

@@ -42,12 +42,6 @@ Deno.test("match() agrees with RegExp on the syntax that both support", async ()
   );
 });
 
-Deno.test("match() treats an escaped non-ASCII character as a literal", () => {
-  assert.equal(match("^\\é[\\ü]$", "éü"), true);
-  assert.equal(match("^\\\\é$", "\\é"), true);
-  assert.equal(match("^\\Q\\é\\E$", "\\é"), true);
-});
-
 Deno.test("match() rejects invalid syntax, backreferences and lookahead", () => {
   const invalid = [
     "(a)\\1",
@@ -94,11 +88,10 @@ Deno.test("match() rejects filters for the rest of a second after 100 ms of work
   let nowMs = 0;
   const matcher = new Re2TagMatcher({ monotonicMs: () => nowMs += 60 });
   const isEvaluated = () => matcher.match({ expression: "a", value: "a" }).ok;
-  assert.deepEqual([isEvaluated(), isEvaluated(), isEvaluated()], [
-    true,
-    true,
-    false,
-  ]);
+  assert.deepEqual(
+    [isEvaluated(), isEvaluated(), isEvaluated()],
+    [true, true, false],
+  );
   nowMs += 1_000;
   assert.equal(isEvaluated(), true);
 });

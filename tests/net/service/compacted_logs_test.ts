@@ -103,7 +103,7 @@ Deno.test("JSON shows flags only on records that have them", async () => {
   await withClient(async ({ client, http }) => {
     const records = [{ key: "aw==", flags: 1 }, { key: "aw==" }];
     await http("/log.v1.Log/Produce", post({ records }));
-    // Field 13 as bytes, which versions before 0.4.0 stored as an unknown field.
+    // Field 13 as bytes, as a record that predates the field may have it.
     const legacy = Uint8Array.of(0x5a, 7, 0x6a, 2, 0x0a, 0x7f, 0x0a, 1, 0x76);
     await client.produce({ records: legacy, count: 1 });
     const read = [];
@@ -147,22 +147,15 @@ Deno.test("a compacted log rejects records without a key, queues and streams", a
   });
 });
 
-Deno.test("logs.alter() validates the compaction labels and raises the feature level", async () => {
+Deno.test("logs.alter() validates the compaction labels", async () => {
   await withClient(async ({ client }) => {
     const setLabel = (label, value) =>
       client.logs.alter("default", { labels: { [`proglog.${label}`]: value } });
-    await client.pinFeatureLevel(3);
-    await assert.rejects(
-      setLabel("compact", "on"),
-      /Cannot use compaction .* pinned/,
-    );
-    await client.unpinFeatureLevel();
     await assert.rejects(setLabel("compact", "yes"), /use "on" or "off"/);
     await assert.rejects(setLabel("compact-lag-ms", "5"), /not compacted/);
     const unchanged = await client.logs.alter("default", { compact: false });
     assert.deepEqual(unchanged.log.labels, {});
     await setLabel("compact", "on");
-    assert.equal((await client.status()).featureLevel.level, 4);
     await assert.rejects(setLabel("tombstone-age-ms", "1d"), /whole number/);
     const off = await client.logs.alter("default", { compact: false });
     assert.deepEqual(off.log.labels, { "proglog.compact": "off" });
@@ -252,7 +245,6 @@ Deno.test("copy and restore keep tombstones, and records without a key from befo
         ["no key", true, ""],
       );
       await assert.rejects(client.get("k", { log }), isUnknownKey);
-      assert.ok((await client.status()).featureLevel.level >= 4);
     };
     await cli("copy --from a --to b");
     await checkCopy(client, "b");

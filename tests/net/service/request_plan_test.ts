@@ -1,7 +1,6 @@
 /** Tests that a `RequestPlan` is reused, is bounded, and notices every change. */
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { createRaiseLevelCommand } from "../../../core/cluster/features/feature_state.ts";
 import {
   createPartCommands,
@@ -254,7 +253,7 @@ function execute(sections: Sections, command): void {
 
 const CATALOG_EVENTS = {
   "a new feature level": (sections) =>
-    execute(sections, createRaiseLevelCommand(FEATURES.topicEpochs)),
+    execute(sections, createRaiseLevelCommand(sections.features.supported)),
   "a snapshot": (sections) => sections.adopt(sections.createEmpty()),
   "a restore": (sections) => {
     const bytes = encodeRestoreCommand({

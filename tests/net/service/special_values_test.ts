@@ -193,7 +193,7 @@ Deno.test("Row labels null and empty values", async () => {
 });
 
 Deno.test("records without the markers keep their meaning and their JSON", async () => {
-  // Field 3 of a header as bytes, which was an unknown field before 0.5.0.
+  // Field 3 of a header as bytes, as a record that predates the field may have it.
   const legacy = Uint8Array.of(0x5a, 9, 0x5a, 7, 0x1a, 2, 10, 127, 10, 1, 0x68);
   await withNode({ records: legacy, count: 1 }, async (node) => {
     await node.cli(

@@ -126,7 +126,6 @@ export class SimCluster implements GenerationStore {
       leaderTerm,
       store: this,
       findTopic: (name) => this.topics.get(name),
-      allowsSharedLists: () => true,
       warn: () => this.#world.note("size_limit"),
       consumerTiming: () => ({
         sessionTimeoutMs: this.#world.options.sessionTimeoutMs,

@@ -21,11 +21,6 @@ export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
     find: "baseOffset >= limits.offset &&",
     replace: "true &&",
   }),
-  killedBy(KAFKA_TEST, "compress_below_the_feature_level", {
-    file: "net/service/kafka/partitions/write_partitions.ts",
-    find: "compression.tryUse(raftGroup)",
-    replace: "(compression.tryUse(raftGroup) || true)",
-  }),
   killedBy(KAFKA_TEST, "compress_records_without_a_required_key", {
     file: "net/service/kafka/partitions/write_partitions.ts",
     find: "hasKeylessRecords && needsKeys",
@@ -89,11 +84,6 @@ export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
     file: "core/replica/packs/worker/job_context.ts",
     find: "log.allowsBatches",
     replace: "true",
-  }),
-  killedBy(KAFKA_TEST, "keep_uncompressed_batches_below_the_feature_level", {
-    file: "net/service/kafka/partitions/write_partitions.ts",
-    find: "FEATURES.packedBatches.level",
-    replace: "0",
   }),
   killedBy(PACK_TEST, "pack_trimmed_records_in_a_batch", {
     file: "core/pack/run.ts",

@@ -68,8 +68,8 @@ export const FETCH_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(FOLLOWER_TEST, "serve_a_fetch_without_an_epoch_on_a_follower", {
     file: REPLICAS,
-    find: " && read.epoch === partition.epoch",
-    replace: "",
+    find: "read.epoch === partition.epoch",
+    replace: "true",
   }),
   killedBy(FOLLOWER_TEST, "redirect_a_consumer_in_a_loop", {
     file: REPLICAS,

@@ -9,12 +9,6 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     find: "isCompacted(settings) ? NO_LIMITS : defaults",
     replace: "defaults",
   }),
-  mutant("compact_below_the_feature_level", SERVICE_TEST, {
-    file: "net/service/logs/log_changes.ts",
-    find:
-      "  if (setsCompaction(command)) await raiseForRequest(scope, COMPACTION_FEATURE);\n",
-    replace: "",
-  }),
   mutant(
     "check_compaction_rules_only_on_the_leader",
     "tests/core/cluster/topics/compaction_rules_test.ts",

@@ -12,8 +12,8 @@ const TOPIC = "cli/commands/copy/kafka/topic_copy.ts";
 export const MIGRATION_MUTANTS: readonly Mutant[] = [
   mutant("import_nothing_into_a_used_group", GENERATED_TEST, {
     file: "net/service/groups/import_offsets.ts",
-    find: "isClosed || groups.isOffsetUsed(identify(), logId);",
-    replace: "isClosed || groups.isUsed(groupId);",
+    find: "groups.isOffsetUsed(identify(), logId);",
+    replace: "groups.isUsed(groupId);",
   }),
   mutant("accept_a_start_that_a_consumer_chose", GROUPS_TEST, {
     file: "net/service/groups/import_offsets.ts",

@@ -49,15 +49,6 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
     killers: [DELTAS],
   },
   {
-    name: "store_stream_delta_at_any_level",
-    edits: [{
-      file: "net/service/streams/stream_appender.ts",
-      find: "features.level >= FEATURES.streamDeltas.level",
-      replace: "true",
-    }],
-    killers: [DELTAS],
-  },
-  {
     name: "reject_stream_append_without_barrier",
     edits: [{
       file: "net/service/streams/stream_appender.ts",

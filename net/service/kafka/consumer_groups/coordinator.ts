@@ -496,15 +496,13 @@ export class Coordinator {
   }
 
   #createConsumer(groupId: string, initial: InitialGroup): ConsumerMachine {
-    const { random, findTopic, allowsSharedLists, consumerTiming } =
-      this.#options;
+    const { random, findTopic, consumerTiming } = this.#options;
     const getTiming = () => consumerTiming?.(groupId) ?? CONSUMER_TIMING;
     return new ConsumerMachine({
       initial,
       nowMs: this.#nowMs,
       random,
       findTopic,
-      allowsSharedLists,
       getTiming,
     });
   }
@@ -566,11 +564,8 @@ export class Coordinator {
     const { id, machine, isAtLimit: wasAtLimit } = group;
     group.isAtLimit = machine instanceof ConsumerMachine && machine.isAtLimit;
     if (!group.isAtLimit || wasAtLimit) return;
-    const remedy = this.#options.allowsSharedLists?.()
-      ? "divide its topics among several groups"
-      : "run `proglog cluster feature-level raise`, or divide its topics among several groups";
     this.#options.warn?.(
-      `a consumer group is at its size limit, and may not consume new topics and partitions; ${remedy}`,
+      "a consumer group is at its size limit, and may not consume new topics and partitions; divide its topics among several groups",
       { group: id },
     );
   }

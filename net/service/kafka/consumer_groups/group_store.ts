@@ -9,16 +9,11 @@ import type {
   GroupIdentity,
 } from "../../../../core/cluster/groups/consumer_group_types.ts";
 import {
-  type Feature,
-  FEATURES,
-} from "../../../../core/cluster/features/feature_levels.ts";
-import {
   type GenerationChange,
-  isConsumerGeneration,
   isShareGroup,
 } from "../../../../core/cluster/groups/generation_changes.ts";
 import { crc32 } from "../../../../core/bytes/crc32.ts";
-import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { ProglogError } from "../../../../core/errors.ts";
 import {
   COMMAND_BYTES_MAX,
   GENERATION_BYTES_MAX,
@@ -67,8 +62,7 @@ export function generationStore(replica: GroupReplica): GenerationStore {
 
 /**
  * Replicates a generation, and creates its group if necessary. Rejects with
- * `too_large` at a limit, and otherwise like `requireGroupFeature` and
- * `GroupReplica.execute`.
+ * `too_large` at a limit, and otherwise like `GroupReplica.execute`.
  */
 export async function saveGeneration(
   { replica }: Pick<Group, "replica">,
@@ -84,14 +78,6 @@ export async function saveGeneration(
       }: its members have ${whole.length} bytes of metadata and assignments, and the limit is ${GENERATION_BYTES_MAX}`,
     );
   }
-  await requireFeature(
-    replica,
-    isShareGroup({ generation })
-      ? FEATURES.shareGroups
-      : isConsumerGeneration(generation)
-      ? FEATURES.consumerProtocol
-      : FEATURES.consumerGroups,
-  );
   try {
     const claims = findGroupClaims(replica, group);
     await replica.tables.run(claims, () => writeParts(replica, whole));
@@ -118,29 +104,6 @@ async function writeParts(
     position += bytes.length;
   }
   await Promise.all(writes);
-}
-
-/** Raises the feature level to that of consumer groups. Rejects like `requireFeature`. */
-export function requireGroupFeature(replica: GroupReplica): Promise<void> {
-  return requireFeature(replica, FEATURES.consumerGroups);
-}
-
-/**
- * Raises the feature level for a coordinator. Rejects with `unavailable` if a
- * member or the pin prevents it, because an operator can remove both causes.
- */
-export async function requireFeature(
-  replica: GroupReplica,
-  feature: Feature,
-): Promise<void> {
-  try {
-    await replica.featureGate.require(feature);
-  } catch (cause) {
-    if (!isProglogError(cause, "invalid_argument")) throw cause;
-    const { message, details } = cause;
-    const options = { details, cause, outcome: "not_done" } as const;
-    throw new ProglogError("unavailable", message, options);
-  }
 }
 
 /** Executes a command of the consumer groups section, and returns its response. */

@@ -2,11 +2,7 @@
  * The operations by which consumers join and leave a consumer group. They run only
  * on the leader and are not forwarded: clients find the coordinator themselves.
  */
-import {
-  FEATURES,
-  LEVEL_ERROR_KINDS,
-} from "../../../../core/cluster/features/feature_levels.ts";
-import { isProglogError, ProglogError } from "../../../../core/errors.ts";
+import { ProglogError } from "../../../../core/errors.ts";
 import {
   type HeartbeatResponse,
   JOIN_EPOCH,
@@ -17,7 +13,6 @@ import type {
   JoinResponse,
   MemberClaim,
   MemberIdentity,
-  Rejected,
   SyncRequest,
   SyncResponse,
 } from "../../../../core/kafka/types.ts";
@@ -62,8 +57,6 @@ export interface MembershipOperations {
   >;
   /** Serves a member of a share group. */
   readonly shareHeartbeat: UnaryOperation<ClientHeartbeat, HeartbeatResponse>;
-  /** Reports whether the pin and the versions of the nodes allow a protocol. */
-  allows(protocol: "consumerProtocol" | "shareGroups"): boolean;
 }
 
 /** Returns the operations of the group protocol. */
@@ -98,8 +91,6 @@ export function membershipOperations(
     ),
     consumerHeartbeat: onCoordinator(dispatcher, consumerHeartbeat),
     shareHeartbeat: onCoordinator(dispatcher, shareHeartbeat),
-    allows: (protocol) =>
-      dispatcher.node.raftGroup.replica.featureGate.allows(FEATURES[protocol]),
   };
 }
 
@@ -113,10 +104,6 @@ async function consumerHeartbeat(
   const term = raftGroup.leaderTerm.confirmed;
   const topics = await resolveSubscription(raftGroup, call.peer, request);
   if ("error" in topics) return topics;
-  const unsupported = isJoin
-    ? await requireConsumerProtocol(raftGroup)
-    : undefined;
-  if (unsupported !== undefined) return unsupported;
   if (term !== raftGroup.leaderTerm.confirmed) {
     return { ok: false, error: "not_coordinator" };
   }
@@ -128,25 +115,6 @@ async function consumerHeartbeat(
     call,
     raftGroup.coordinator.consumerHeartbeat(groupId, resolved),
   );
-}
-
-/**
- * Raises the feature level. If the pin or a node prevents that, it returns the error
- * after which a client that supports both protocols uses the classic one.
- */
-async function requireConsumerProtocol(
-  { replica }: RaftGroup,
-): Promise<Rejected | undefined> {
-  try {
-    await replica.featureGate.require(FEATURES.consumerProtocol);
-    return undefined;
-  } catch (cause) {
-    if (
-      !isProglogError(cause) ||
-      !LEVEL_ERROR_KINDS.includes(cause.details["kind"])
-    ) throw cause;
-    return { ok: false, error: "unsupported_version", cause };
-  }
 }
 
 /** Throws if a group does not exist and the caller may not create another one. */

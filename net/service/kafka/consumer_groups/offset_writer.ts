@@ -17,11 +17,7 @@ import {
 import { assert } from "../../../../core/assert.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import type { GroupReplica } from "../../replica.ts";
-import {
-  changeGroups,
-  PAYLOAD_BYTES_MAX,
-  requireGroupFeature,
-} from "./group_store.ts";
+import { changeGroups, PAYLOAD_BYTES_MAX } from "./group_store.ts";
 import { isTableGrowthError } from "../../../../core/cluster/tables.ts";
 import { type Claim, findGroupClaims } from "../../limits/table_claims.ts";
 
@@ -135,7 +131,6 @@ export class OffsetWriter {
   }
 
   async #writeBatch(batch: readonly QueuedSlice[]): Promise<void> {
-    await requireGroupFeature(this.#replica);
     const { tables } = this.#replica;
     const reserved: Claim[] = [];
     try {
@@ -144,7 +139,7 @@ export class OffsetWriter {
         const claims = findGroupClaims(this.#replica, slice.group, logIds);
         if (claims.length === 0) continue;
         try {
-          await tables.reserve(claims);
+          tables.reserve(claims);
           reserved.push(...claims);
         } catch (error) {
           if (!isTableGrowthError(error)) throw error;

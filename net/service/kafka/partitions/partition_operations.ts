@@ -16,7 +16,6 @@ import {
 import type { RaftGroup } from "../../raft_group.ts";
 import type { PrepaidQuota } from "../../limits/subject_limits.ts";
 import type { Call } from "../../types.ts";
-import { CompressionGate } from "./compression_gate.ts";
 import {
   type FetchPartitionsRequest,
   type FetchTask,
@@ -115,7 +114,6 @@ function writeOperation(
 ): PartitionOperations["write"] {
   const { quota } = dispatcher;
   const window = new WriteWindow(dispatcher.node.raftGroup.nodeBudget.limits);
-  const compression = new CompressionGate();
   const propose = dispatcher.unary<WriteTask, PendingWrite[]>(
     WRITE_SPEC,
     (_call, task) => proposeWrites(task),
@@ -131,16 +129,7 @@ function writeOperation(
     lane.blocks.beginRequest(arrival, request.connection);
     const turn = lane.lock();
     if (turn !== undefined) await turn;
-    const task = {
-      raftGroup,
-      call,
-      request,
-      arrival,
-      lane,
-      window,
-      quota,
-      compression,
-    };
+    const task = { raftGroup, call, request, arrival, lane, window, quota };
     let outcomes: Promise<Outcome<Written>[]>;
     try {
       outcomes = Promise.all(await propose(call, task));

@@ -7,7 +7,6 @@ import { ProglogError } from "../../../../core/errors.ts";
 import type { LogId } from "../../../../core/ids.ts";
 import { LinkedMap } from "../../../../core/collections/linked_map.ts";
 import { MINUTE_MS } from "../../../../core/timing/time.ts";
-import { NO_EPOCH } from "../../topics/topic_epochs.ts";
 import type { Outcome, Partition } from "../partition_lookup.ts";
 
 /**
@@ -46,7 +45,7 @@ export function hasCurrentEpoch(
   read: { readonly epoch?: number },
   partition: Partition,
 ): boolean {
-  return partition.epoch !== NO_EPOCH && read.epoch === partition.epoch;
+  return read.epoch === partition.epoch;
 }
 
 /**

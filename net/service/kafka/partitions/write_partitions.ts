@@ -1,6 +1,5 @@
 /** Appends one batch to each of several partitions, on the leader. */
 import { releaseBytes } from "../../../../core/bytes/releasable_bytes.ts";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import type {
   Accepted,
   ProducerRequest,
@@ -20,7 +19,6 @@ import {
 import type { ServedLog } from "../../replica.ts";
 import type { ProducerClaim } from "../transactions/coordinator.ts";
 import type { Call } from "../../types.ts";
-import type { CompressionGate } from "./compression_gate.ts";
 import type { ConnectionInput, FailureScope } from "./partition_blocks.ts";
 import {
   findPartitions,
@@ -119,7 +117,6 @@ export interface WriteTask {
   readonly lane: WriteLane;
   readonly window: WriteWindow;
   readonly quota: PrepaidQuota;
-  readonly compression: CompressionGate;
 }
 
 /**
@@ -277,7 +274,7 @@ function decodeWrite(
 }
 
 function getRecordRules(
-  { raftGroup, compression }: WriteTask,
+  { raftGroup }: WriteTask,
   { logId, settings }: Partition,
   batchBytes: number,
 ): RecordRules {
@@ -293,11 +290,9 @@ function getRecordRules(
     // A batch that lacks a required key is transcoded, and `admitAppend` rejects it.
     mayStayCompressed: ({ hasKeylessRecords }) =>
       settings.keepsCompression &&
-      !(hasKeylessRecords && needsKeys) &&
-      compression.tryUse(raftGroup),
+      !(hasKeylessRecords && needsKeys),
     // The key index and compaction would decode every batch of a compacted topic.
     keepsUncompressed: settings.keepsCompression &&
-      raftGroup.replica.features.level >= FEATURES.packedBatches.level &&
       !needsKeys,
   };
 }

@@ -307,7 +307,7 @@ export class TransactionCoordinator {
   async compactIds(): Promise<number> {
     const { replica: { transactions }, leaderTerm } = this.#raftGroup;
     if (
-      !transactions.compactsIds || this.recoveryFence.isDue ||
+      this.recoveryFence.isDue ||
       leaderTerm.confirmed === undefined
     ) return 0;
     const hasBatches = this.#createBatchPredicate();
@@ -355,7 +355,7 @@ export class TransactionCoordinator {
     const nowMs = this.#raftGroup.clock.monotonicMs();
     if (
       nowMs - (this.#warnedMs.get(rejection) ?? -Infinity) >=
-        WARNING_INTERVAL_MS
+      WARNING_INTERVAL_MS
     ) {
       this.#warnedMs.set(rejection, nowMs);
       this.#raftGroup.warn?.("rejected a request for a transactional ID", {

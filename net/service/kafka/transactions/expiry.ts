@@ -4,7 +4,6 @@
  * neither an election nor a step of the wall clock aborts a transaction. It also starts
  * a recovery fence that is due.
  */
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import type { Transaction } from "../../../../core/cluster/transactions/types.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import { checkStateComplete } from "../../replica.ts";
@@ -61,9 +60,7 @@ export class TransactionExpiry {
    */
   get #hasWork(): boolean {
     const { replica, transactions } = this.#raftGroup;
-    if (replica.transactions.isInUse) return true;
-    return replica.features.level >= FEATURES.fenceWithoutTransactions.level &&
-      transactions.recoveryFence.isDue;
+    return replica.transactions.isInUse || transactions.recoveryFence.isDue;
   }
 
   async #check(): Promise<void> {

@@ -31,7 +31,6 @@ export function checkNewId(
   transactions: GroupReplica["transactions"],
   { id, subject }: { readonly id: string; readonly subject: string },
 ): ProglogError | undefined {
-  if (!transactions.compactsIds) return undefined;
   const { used: total, limit, holdings, getQuota } = countIdBytes(transactions);
   const held = holdings.get(subject);
   const quota = getQuota(subject);

@@ -4,9 +4,7 @@
  * applied in the order of their admission.
  */
 import { utf8Bytes } from "../../../../core/bytes/bytes.ts";
-import { assert } from "../../../../core/assert.ts";
 import type { GroupCommit } from "../../../../core/cluster/groups/consumer_group_codec.ts";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import type { TransactionResult } from "../../../../core/cluster/transactions/commands.ts";
 import type { ProducerEpoch } from "../../../../core/cluster/transactions/types.ts";
 import { ProglogError } from "../../../../core/errors.ts";
@@ -23,7 +21,6 @@ import {
   authorizeGroup,
   identifyGroup,
   PAYLOAD_BYTES_MAX,
-  requireFeature,
 } from "../consumer_groups/group_store.ts";
 import { splitOffsets } from "../consumer_groups/offset_writer.ts";
 import { isDenial } from "../../access/guard.ts";
@@ -103,7 +100,6 @@ export async function initProducer(
     );
   }
   checkStateComplete(raftGroup);
-  await requireFeature(replica, FEATURES.transactions);
   const { recoveryFence } = raftGroup.transactions;
   while (recoveryFence.isDue) await recoveryFence.run();
   if (current !== undefined && recoveryFence.covers(current.producerId)) {
@@ -315,8 +311,8 @@ export function endTransaction(
     source,
     ({ session }) => session.end(raftGroup.transactions.nextArrival(), propose),
   ).catch((error) => {
-    // Below the feature level that makes its epoch valid again, the abort succeeds
-    // without a command, and the producer must request a new epoch.
+    // If the server has aborted without keeping the epoch, as after a restore, the abort
+    // succeeds without a command, and the producer must request a new epoch.
     const { producer, outcome } = request;
     if (
       outcome !== "aborted" || !isAbortedByServer(raftGroup, producer, error)
@@ -351,11 +347,7 @@ async function proposeEnd(
         group,
         offsets.map(({ logId }) => logId),
       );
-      const raising = replica.tables.reserve(claims);
-      assert(
-        raising === undefined,
-        "Transactions require a feature level with table headroom",
-      );
+      replica.tables.reserve(claims);
       reserved.push(...claims);
     }
     const result = await transactions.execute({

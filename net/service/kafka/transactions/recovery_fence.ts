@@ -4,8 +4,7 @@
  *
  * A higher epoch would not suffice, because the lost history may have issued it
  * already. The leader therefore evicts all IDs, and creates them again with new
- * producer IDs. It uses only commands that every version with transactions applies.
- * Compacted IDs stay in place: `abort_all` exhausts their epochs.
+ * producer IDs. Compacted IDs stay in place: `abort_all` exhausts their epochs.
  */
 import {
   decodeTransactionResult,

@@ -2,10 +2,6 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { gzipSync } from "node:zlib";
-import {
-  type Feature,
-  FEATURES,
-} from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
 import { isCold, whenWarm } from "../../../../core/cold_read.ts";
 import { offset } from "../../../../core/ids.ts";
@@ -43,18 +39,6 @@ const VALUES = paddedValues(10);
 const MANY_VALUES = paddedValues(40);
 const HEADER_BYTES = 61;
 const MIB = 1024 * 1024;
-
-async function createCluster(
-  configs: Record<string, string> = {},
-  feature: Feature = FEATURES.compressedBatches,
-): Promise<TopicWorld> {
-  const cluster = await TopicWorld.create(configs);
-  const { broker } = cluster;
-  await broker.settled(
-    broker.node.replica.featureGate.require(feature),
-  );
-  return cluster;
-}
 
 /** Produces values, which must succeed. */
 async function produce(
@@ -111,7 +95,7 @@ function getLog({ broker }: TopicWorld, topic = TOPIC) {
 }
 
 Deno.test("Fetch returns the producer's compressed bytes of every codec, also from a new leader", async () => {
-  await using cluster = await createCluster();
+  await using cluster = await TopicWorld.create({});
   const sent: Uint8Array[] = [];
   for (const codec of CODEC_NAMES) {
     sent.push(await produce(cluster, VALUES, codec), batchOf([codec]));
@@ -131,7 +115,7 @@ Deno.test("Fetch returns the producer's compressed bytes of every codec, also fr
 });
 
 Deno.test("Fetch decodes zstd for a version that precedes it, and keeps other codecs", async () => {
-  await using cluster = await createCluster();
+  await using cluster = await TopicWorld.create({});
   for (const codec of ["gzip", "lz4", "zstd", "snappy"] as const) {
     await produce(cluster, VALUES, codec);
   }
@@ -141,7 +125,7 @@ Deno.test("Fetch decodes zstd for a version that precedes it, and keeps other co
 });
 
 Deno.test("Fetch keeps only gzip for a client that may lack the other codecs", async () => {
-  await using cluster = await createCluster();
+  await using cluster = await TopicWorld.create({});
   for (const codec of ["gzip", "lz4", "zstd", "snappy"] as const) {
     await produce(cluster, VALUES, codec);
   }
@@ -155,7 +139,7 @@ Deno.test("Fetch keeps only gzip for a client that may lack the other codecs", a
 });
 
 Deno.test("Fetch sends no trimmed record of a compressed batch, and packing erases it", async () => {
-  await using cluster = await createCluster({ "cleanup.policy": "delete" });
+  await using cluster = await TopicWorld.create({ "cleanup.policy": "delete" });
   const { broker } = cluster;
   await produce(cluster, ["trimmed secret", ...VALUES]);
   await produce(cluster);
@@ -178,7 +162,7 @@ Deno.test("Fetch sends no trimmed record of a compressed batch, and packing eras
 });
 
 Deno.test("Fetch returns one compressed batch if the limit is below two", async () => {
-  await using cluster = await createCluster();
+  await using cluster = await TopicWorld.create({});
   const values = paddedValues(100);
   const { length } = await produce(cluster, values);
   await produce(cluster, values);
@@ -188,7 +172,7 @@ Deno.test("Fetch returns one compressed batch if the limit is below two", async 
 });
 
 Deno.test("Fetch gives a compressed batch the append time that Produce has reported", async () => {
-  await using cluster = await createCluster({
+  await using cluster = await TopicWorld.create({
     "message.timestamp.type": "LogAppendTime",
   });
   const { broker } = cluster;
@@ -201,10 +185,10 @@ Deno.test("Fetch gives a compressed batch the append time that Produce has repor
   );
   const { logAppendTimeMs } = response.topics[0].partitions[0];
   const [batch] = (await fetch(cluster)).batches;
-  assert.deepEqual([batch.readInt16BE(21), Number(batch.readBigInt64BE(35))], [
-    8 | 1,
-    logAppendTimeMs,
-  ]);
+  assert.deepEqual(
+    [batch.readInt16BE(21), Number(batch.readBigInt64BE(35))],
+    [8 | 1, logAppendTimeMs],
+  );
   await cluster.configure("message.timestamp.type", "CreateTime");
   assert.deepEqual((await fetch(cluster)).timesMs, [
     logAppendTimeMs,
@@ -213,7 +197,7 @@ Deno.test("Fetch gives a compressed batch the append time that Produce has repor
 });
 
 Deno.test("Fetch gives each of several compressed and plain batches its own append time", async () => {
-  await using cluster = await createCluster({
+  await using cluster = await TopicWorld.create({
     "message.timestamp.type": "LogAppendTime",
   });
   const { broker } = cluster;
@@ -237,7 +221,7 @@ Deno.test("Fetch gives each of several compressed and plain batches its own appe
 });
 
 Deno.test("Produce reports the stored append time although reading it misses the page cache", async () => {
-  await using cluster = await createCluster({
+  await using cluster = await TopicWorld.create({
     "message.timestamp.type": "LogAppendTime",
   });
   const { broker, time } = cluster;
@@ -265,7 +249,7 @@ Deno.test("Produce reports the stored append time although reading it misses the
 });
 
 Deno.test("ListOffsets finds a time inside a batch whose producer has set no maximum timestamp", async () => {
-  await using cluster = await createCluster();
+  await using cluster = await TopicWorld.create({});
   const { broker } = cluster;
   await broker.produce(TOPIC, keyedBatch([null, null, null]));
   const { batches, codecs } = await fetch(cluster);
@@ -276,7 +260,7 @@ Deno.test("ListOffsets finds a time inside a batch whose producer has set no max
 });
 
 Deno.test("Produce appends concurrent and repeated compressed batches once each", async () => {
-  await using cluster = await createCluster();
+  await using cluster = await TopicWorld.create({});
   const { broker } = cluster;
   const [first, second] = [0, 10].map((sequence) =>
     compressBatch(batchOf(VALUES, { id: 7n, sequence }))
@@ -304,7 +288,7 @@ Deno.test("Produce appends concurrent and repeated compressed batches once each"
 });
 
 Deno.test("Produce applies the rules of a topic to the records of a compressed batch", async () => {
-  await using cluster = await createCluster({
+  await using cluster = await TopicWorld.create({
     "cleanup.policy": "compact",
     "max.compaction.lag.ms": "30000",
     "message.timestamp.after.max.ms": "1000",
@@ -331,7 +315,7 @@ Deno.test("Produce applies the rules of a topic to the records of a compressed b
 });
 
 Deno.test("Produce decompresses a batch that is unportable, very large, or no smaller", async () => {
-  await using cluster = await createCluster();
+  await using cluster = await TopicWorld.create({});
   const plain = batchOf(VALUES);
   const members = [plain.subarray(HEADER_BYTES, 500), plain.subarray(500)].map((
     part,
@@ -350,28 +334,9 @@ Deno.test("Produce decompresses a batch that is unportable, very large, or no sm
   }
 });
 
-Deno.test("Produce stores decompressed records while the level is pinned, and then raises it", async () => {
-  await using cluster = await TopicWorld.create({});
-  const { broker } = cluster;
-  const { featureGate } = broker.node.replica;
-  await broker.settled(featureGate.pin(7));
-  await produce(cluster);
-  await cluster.time.run(11_000);
-  await broker.settled(featureGate.unpin());
-  await produce(cluster);
-  await cluster.time.run(1_000);
-  await produce(cluster);
-  const { codecs, values } = await fetch(cluster);
-  assert.deepEqual([codecs, values.length, featureGate.status.level], [
-    ["none", "lz4"],
-    30,
-    8,
-  ]);
-});
-
 Deno.test("retention.bytes keeps the same records with and without compression", async () => {
   const configs = { "retention.bytes": "15000" };
-  await using cluster = await createCluster(configs);
+  await using cluster = await TopicWorld.create(configs);
   await cluster.createTopic("plain", configs);
   for (let n = 0; n < 10; n++) {
     await produce(cluster);
@@ -386,7 +351,7 @@ Deno.test("retention.bytes keeps the same records with and without compression",
 });
 
 Deno.test("ReplicaReader.read() defers the reads that exceed the decoding budget of a turn", async () => {
-  await using cluster = await createCluster();
+  await using cluster = await TopicWorld.create({});
   const { broker } = cluster;
   const values = ["small", "x".repeat(800_000)];
   const names = Array.from({ length: 12 }, (_, n) => `t${n}`);
@@ -419,7 +384,7 @@ Deno.test("ReplicaReader.read() defers the reads that exceed the decoding budget
 });
 
 Deno.test("Fetch returns the producer's batches from packs, and erasure rewrites a trimmed one", async () => {
-  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  await using cluster = await TopicWorld.create({});
   const { broker } = cluster;
   const sent = [await produce(cluster, ["trimmed secret", ...MANY_VALUES])];
   for (const codec of CODEC_NAMES) {
@@ -447,14 +412,14 @@ Deno.test("Fetch returns the producer's batches from packs, and erasure rewrites
   );
   broker.setSoftwareName("kafka-python");
   const decoded = await fetchAll(cluster);
-  assert.deepEqual([decoded.codecs, decoded.values], [
-    new Set(["none", "gzip"]),
-    values,
-  ]);
+  assert.deepEqual(
+    [decoded.codecs, decoded.values],
+    [new Set(["none", "gzip"]), values],
+  );
 });
 
 Deno.test("Fetch observes the limit of a response with batches from packs and segments, and starves no partition", async () => {
-  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  await using cluster = await TopicWorld.create({});
   const { broker } = cluster;
   await broker.create("packed", "recent");
   const batch = batchOf(MANY_VALUES);
@@ -487,30 +452,16 @@ Deno.test("Fetch observes the limit of a response with batches from packs and se
   assert.equal(served.size, topics.length);
 });
 
-Deno.test("packing decodes small batches, and all batches below the feature level", async () => {
-  for (
-    const [feature, values] of [[FEATURES.access, MANY_VALUES], [
-      FEATURES.packedBatches,
-      VALUES,
-    ]] as const
-  ) {
-    await using cluster = await createCluster({}, feature);
-    await produce(cluster, values);
-    await pack(cluster);
-    const fetched = await fetchAll(cluster);
-    assert.deepEqual([fetched.codecs, fetched.values], [
-      new Set(["none"]),
-      values,
-    ]);
-    assert.equal(
-      cluster.broker.node.replica.featureGate.status.level,
-      feature.level,
-    );
-  }
+Deno.test("packing decodes small batches", async () => {
+  await using cluster = await TopicWorld.create({});
+  await produce(cluster, VALUES);
+  await pack(cluster);
+  const { codecs, values } = await fetchAll(cluster);
+  assert.deepEqual([codecs, values], [new Set(["none"]), VALUES]);
 });
 
 Deno.test("a topic whose packs hold batches serves lookups, and can become compacted", async () => {
-  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  await using cluster = await TopicWorld.create({});
   const { broker } = cluster;
   await broker.produce(
     TOPIC,
@@ -532,8 +483,8 @@ Deno.test("a topic whose packs hold batches serves lookups, and can become compa
   assert.deepEqual(await cluster.fetchOffsets(), [6, 39]);
 });
 
-Deno.test("Produce keeps uncompressed batches at the feature level, whether they grow or shrink when decoded", async () => {
-  await using cluster = await createCluster({}, FEATURES.access);
+Deno.test("Produce keeps uncompressed batches, whether they grow or shrink when decoded", async () => {
+  await using cluster = await TopicWorld.create({});
   const { broker } = cluster;
   const read = (from: number) =>
     getLog(cluster).read({
@@ -544,10 +495,6 @@ Deno.test("Produce keeps uncompressed batches at the feature level, whether they
       keepsBatch: () => true,
     });
   await broker.produce(TOPIC, batchOf(MANY_VALUES));
-  assert.equal(read(0).keptBatches, undefined);
-  await broker.settled(
-    broker.node.replica.featureGate.require(FEATURES.packedBatches),
-  );
   // Each of these records grows by 3 bytes, and the batch has 69 bytes of headers.
   const lists = [22, 23, 24].map((count) => MANY_VALUES.slice(0, count));
   await Promise.all(
@@ -569,7 +516,7 @@ Deno.test("Produce keeps uncompressed batches at the feature level, whether they
 });
 
 Deno.test("a queue delivers the records of packed batches in order", async () => {
-  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  await using cluster = await TopicWorld.create({});
   const { broker, time } = cluster;
   const values = await packAllCodecs(cluster);
   const fixture = new QueueFixture({ log: broker.node.replica, time });
@@ -600,7 +547,7 @@ Deno.test("a queue delivers the records of packed batches in order", async () =>
 });
 
 Deno.test("a node repairs damaged packs of batches from its peers", async () => {
-  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  await using cluster = await TopicWorld.create({});
   const { broker, time } = cluster;
   const { disk, replica } = broker.node;
   const values = await packAllCodecs(cluster);
@@ -672,7 +619,7 @@ async function eraseDeleted({ broker, time }: TopicWorld): Promise<void> {
 }
 
 Deno.test("read() asks for the admission of a record before it decodes the batch", async () => {
-  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  await using cluster = await TopicWorld.create({});
   await produce(cluster, MANY_VALUES);
   for (const storage of ["segment", "pack"]) {
     if (storage === "pack") await pack(cluster);
@@ -714,7 +661,7 @@ Deno.test("read() asks for the admission of a record before it decodes the batch
 });
 
 Deno.test("Produce keeps the adjacent batches of a request intact, with valid CRCs", async () => {
-  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  await using cluster = await TopicWorld.create({});
   const { broker } = cluster;
   // Only 7 bytes precede a batch of less than 16 KiB in a flexible version.
   const values = [5_000, 6_000, 20_000, 200_000, 7_000]

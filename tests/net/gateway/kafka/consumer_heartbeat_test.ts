@@ -1,7 +1,6 @@
-/** Tests the consumer protocol with permissions, feature levels, elections and backups. */
+/** Tests the consumer protocol with permissions, elections and backups. */
 import assert from "node:assert/strict";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
-import { API_VERSIONS } from "../../../../net/protocol/kafka/messages/connection.ts";
 import { CONSUMER_GROUP_HEARTBEAT } from "../../../../net/protocol/kafka/messages/consumer_groups.ts";
 import {
   OFFSET_COMMIT,
@@ -19,7 +18,6 @@ import {
 import { createPolicy } from "../../service/access/permissions.ts";
 import { kafka as toRequest } from "../../service/access/requests.ts";
 import { GroupClient } from "./support/group_client.ts";
-import { testAgent } from "./support/kafka_agent.ts";
 
 const MEMBER = { groupId: "g", memberId: "a" };
 const JOIN = {
@@ -106,49 +104,6 @@ Deno.test("a group of the consumer protocol expires only after its members have 
   assert.deepEqual(await cluster.settled(expireGroups(group)), ["g"]);
   await cluster.stop();
 });
-
-testAgent(
-  "a pinned cluster hides and rejects ConsumerGroupHeartbeat",
-  async (kafka, client) => {
-    const isAdvertised = async () =>
-      (await kafka.request(API_VERSIONS, 2, {})).apiKeys.some(({ apiKey }) =>
-        apiKey === CONSUMER_GROUP_HEARTBEAT.key
-      );
-    await client.pinFeatureLevel(10);
-    assert.equal(await isAdvertised(), false);
-    const rejected = await kafka.request(CONSUMER_GROUP_HEARTBEAT, 1, JOIN);
-    assert.equal(rejected.errorCode, KAFKA_ERROR.UNSUPPORTED_VERSION);
-    assert.match(
-      rejected.errorMessage,
-      /group.protocol=consumer.*pinned at level 10/,
-    );
-    const classic = new GroupClient(kafka, "g");
-    await classic.leave(await classic.join("orders"));
-    await client.unpinFeatureLevel();
-    assert.equal(await isAdvertised(), true);
-    assert.equal(
-      (await kafka.request(CONSUMER_GROUP_HEARTBEAT, 1, JOIN)).errorCode,
-      0,
-    );
-    await assert.rejects(client.pinFeatureLevel(10), /already at level 11/);
-  },
-);
-
-testAgent(
-  "a pinned cluster advertises the offset APIs in the versions of older agents",
-  async (kafka, client) => {
-    const getVersions = async () => {
-      const { apiKeys } = await kafka.request(API_VERSIONS, 2, {});
-      return [OFFSET_COMMIT, OFFSET_FETCH].map(({ key }) =>
-        apiKeys.find(({ apiKey }) => apiKey === key).maxVersion
-      );
-    };
-    await client.pinFeatureLevel(10);
-    assert.deepEqual(await getVersions(), [8, 8]);
-    await client.unpinFeatureLevel();
-    assert.deepEqual(await getVersions(), [10, 10]);
-  },
-);
 
 Deno.test("a group of the consumer protocol commits by topic ID, and is restored without members", async () => {
   await using cluster = await TestCluster.start({

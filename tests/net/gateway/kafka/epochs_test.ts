@@ -1,6 +1,5 @@
 /** Tests that leader epochs tell a topic from earlier topics of the same name. */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
@@ -112,9 +111,6 @@ testAgent(
 testBroker(
   "OffsetForLeaderEpoch reports no end after history may have been lost",
   async (broker) => {
-    await broker.settled(
-      broker.node.replica.featureGate.require(FEATURES.topicEpochs),
-    );
     const request = async (api, partition) => {
       const topics = [{ name: "a", partitions: [partition] }];
       return (await broker.settled(broker.start(api, { topics }))).topics[0]
@@ -164,12 +160,4 @@ testAgent(
     assert.equal((await ask(kafka, OFFSET_FETCH)).committedOffset, 1);
     assert.equal(await commit(epoch, 2, claim), 0);
   },
-);
-
-testAgent(
-  "topics have no epoch while older nodes may be members",
-  async (kafka, client) => {
-    assert.deepEqual(await recreate(kafka, client), [-1, -1]);
-  },
-  { featureLevelPin: 6 },
 );

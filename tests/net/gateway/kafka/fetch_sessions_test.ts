@@ -100,12 +100,7 @@ function testSession(
   name: string,
   test: (broker: TestBroker) => Promise<void>,
 ): void {
-  testBroker(`a fetch session ${name}`, async (broker) => {
-    await broker.settled(
-      broker.node.replica.featureGate.raise({ dryRun: false }),
-    );
-    await test(broker);
-  });
+  testBroker(`a fetch session ${name}`, test);
 }
 
 /** Creates topics, and returns a consumer that is idle on all of them. */
@@ -344,10 +339,12 @@ testSession(
     const { sessionId, sessionEpoch } = consumer;
     const other = broker.connect("other");
     for (
-      const [epoch, expected] of [[sessionEpoch, NOT_FOUND], [-1, 0], [0, 0], [
-        1,
-        NOT_FOUND,
-      ]]
+      const [epoch, expected] of [
+        [sessionEpoch, NOT_FOUND],
+        [-1, 0],
+        [0, 0],
+        [1, NOT_FOUND],
+      ]
     ) {
       const { errorCode, topics } = await broker.settled(
         other.request(FETCH, { sessionId, sessionEpoch: epoch }),

@@ -29,7 +29,6 @@ async function readEpoch(leader: TestBroker, topic: string): Promise<number> {
 function testRack(name: string, test: (fixture) => Promise<void>): void {
   testBroker(name, async (leader) => {
     const { world, node } = leader;
-    await leader.settled(node.replica.featureGate.raise({ dryRun: false }));
     await leader.produce("a", batchOf(["x"]));
     await world.converge();
     const topicEpoch = await readEpoch(leader, "a");

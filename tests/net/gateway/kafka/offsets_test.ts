@@ -80,9 +80,6 @@ async function withFixture(
       const nobody = running.client(
         certificateFiles(directory, "nobody-client"),
       );
-      // Start below the level of consumer groups, as an upgraded cluster does.
-      await root.pinFeatureLevel(4);
-      await root.unpinFeatureLevel();
       await root.logs.create("orders");
       await root.logs.create("other");
       await root.produce(["a", "b", "c"], { log: "orders" });
@@ -128,10 +125,13 @@ test("OffsetFetch returns what OffsetCommit stored, in every version", async ({ 
 
 test("OffsetCommit stores any offset, and the cursor shows its lag", async ({ billing, root }) => {
   for (
-    const [offset, lag] of [[2, 1], [1, 2], [-2, 3], [2 ** 53 - 1, 0], [
-      50,
-      0,
-    ]] as const
+    const [offset, lag] of [
+      [2, 1],
+      [1, 2],
+      [-2, 3],
+      [2 ** 53 - 1, 0],
+      [50, 0],
+    ] as const
   ) {
     assert.equal(await billing.commit("orders", offset), 0);
     assert.equal(await billing.fetch("orders"), offset);
@@ -194,10 +194,10 @@ test("OffsetCommit splits a large request, and deleting the topic removes its of
 });
 
 test("A group with members protects its offsets", async ({ billing, root, lines }) => {
-  assert.deepEqual([
-    await billing.delete(),
-    await billing.deleteOffset("orders"),
-  ], [69, 69]);
+  assert.deepEqual(
+    [await billing.delete(), await billing.deleteOffset("orders")],
+    [69, 69],
+  );
   const claim = await billing.join("orders");
   assert.equal(await billing.commit("orders", 1), 25);
   assert.equal(
@@ -224,10 +224,10 @@ test("A group with members protects its offsets", async ({ billing, root, lines 
   assert.equal(await billing.deleteOffset("orders"), 86);
   assert.equal(await billing.deleteOffset("other"), 0);
   assert.equal(await billing.delete(), 68);
-  assert.deepEqual([
-    await billing.fetch("orders"),
-    await billing.fetch("other"),
-  ], [1, -1]);
+  assert.deepEqual(
+    [await billing.fetch("orders"), await billing.fetch("other")],
+    [1, -1],
+  );
   await billing.leave(claim);
   assert.deepEqual([await billing.delete(), await billing.delete()], [0, 69]);
   assert.deepEqual(await Array.fromAsync(root.cursors.list()), []);
@@ -256,12 +256,11 @@ test("DescribeGroups and ListGroups report members, states and filters", async (
       group.protocolName,
       group.authorizedOperations,
     ]),
-    [[0, "Stable", "range", 3400], [0, "Empty", "", 3400], [
-      0,
-      "Dead",
-      "",
-      3400,
-    ]],
+    [
+      [0, "Stable", "range", 3400],
+      [0, "Empty", "", 3400],
+      [0, "Dead", "", 3400],
+    ],
   );
   assert.equal(groups[0]?.members[0]?.memberId, memberId);
   assert.deepEqual(groups[0].members[0].assignment, assignment);
@@ -324,31 +323,16 @@ test("A group belongs to its creator, and its offsets need the permission consum
 
 test("A group adopts a native cursor of its owner, and no other", async ({ kafka, billing, nobody }) => {
   await nobody.cursors.put({ ...CURSOR, offset: 2 });
-  assert.deepEqual([
-    await billing.fetch("orders"),
-    await billing.commit("orders", 3),
-  ], [-1, 30]);
-  const owner = new GroupClient(kafka.nobody, "billing");
-  assert.deepEqual([
-    await owner.fetch("orders"),
-    await owner.commit("orders", 1),
-  ], [2, 0]);
-  assert.equal((await nobody.cursors.get(CURSOR)).nextOffset, 1);
-});
-
-test("OffsetCommit returns a retryable code and logs the cause while the level is pinned", async ({ billing, root, lines }) => {
-  await root.pinFeatureLevel(4);
-  assert.deepEqual([
-    await billing.commit("orders", 1),
-    await billing.commit("orders", 1),
-  ], [15, 15]);
-  const warnings = lines.filter((line) =>
-    line.includes("cannot raise the feature level")
+  assert.deepEqual(
+    [await billing.fetch("orders"), await billing.commit("orders", 3)],
+    [-1, 30],
   );
-  assert.equal(warnings.length, 1);
-  assert.match(warnings[0] ?? "", /pinned at level 4/);
-  await root.unpinFeatureLevel();
-  assert.equal(await billing.commit("orders", 1), 0);
+  const owner = new GroupClient(kafka.nobody, "billing");
+  assert.deepEqual(
+    [await owner.fetch("orders"), await owner.commit("orders", 1)],
+    [2, 0],
+  );
+  assert.equal((await nobody.cursors.get(CURSOR)).nextOffset, 1);
 });
 
 test("Only the owner of a group or an admin creates its cursors", async ({ kafka, root, nobody }) => {

@@ -28,12 +28,6 @@ const MIB = 1024 * KIB;
 /** A limit that one batch of `fill` reaches. */
 const ONE_BATCH = { partitionMaxBytes: 1 };
 
-function raiseFeatures(broker: TestBroker) {
-  return broker.settled(
-    broker.node.replica.featureGate.raise({ dryRun: false }),
-  );
-}
-
 /** Writes `count` batches, each with one record whose value ends in its number. */
 async function fill(broker: TestBroker, { count = 6, prefix = "" } = {}) {
   for (let n = 0; n < count; n++) {
@@ -52,10 +46,10 @@ async function start(broker: TestBroker, { topic = "a", ...fields } = {}) {
 
 /** Returns the records of one fetch, or its error code. */
 async function fetchAt(broker: TestBroker, offset: number, fields = {}) {
-  const [partition] = await broker.fetch({ a: offset }, {
-    ...ONE_BATCH,
-    ...fields,
-  });
+  const [partition] = await broker.fetch(
+    { a: offset },
+    { ...ONE_BATCH, ...fields },
+  );
   return partition.errorCode || toRecords(partition.records);
 }
 
@@ -84,7 +78,6 @@ for (const { partitions, records, limit, writer, batches = 2 } of BACKLOGS) {
   testSingle(
     `Fetch reads each byte about once from ${partitions} partitions with ${writer} batches of ${records} records and a limit of ${limit}`,
     async (broker) => {
-      await raiseFeatures(broker);
       const names = Array.from({ length: partitions }, (_, n) => `t${n}`);
       await broker.create(...names);
       const valueAt = (offset) => `${offset}`.padEnd(RECORD_BYTES, "x");
@@ -137,11 +130,10 @@ testSingle("a prepared response is served without a read", async (broker) => {
     { a: 2 },
     ONE_BATCH,
   );
-  assert.deepEqual([toRecords(records), highWatermark, reads.count], [
-    ["2 2"],
-    4,
-    0,
-  ]);
+  assert.deepEqual(
+    [toRecords(records), highWatermark, reads.count],
+    [["2 2"], 4, 0],
+  );
 });
 
 testSingle(
@@ -259,7 +251,6 @@ for (const [event, [expected, cause]] of Object.entries(EVENTS)) {
 testSingle(
   "a prepared response is not served for another offset or epoch",
   async (broker) => {
-    await raiseFeatures(broker);
     await fill(broker);
     await start(broker);
     const partitions = [{
@@ -330,7 +321,6 @@ for (const [change, apply] of Object.entries(CODEC_CHANGES)) {
   testSingle(
     `a prepared response is not served after a change of the ${change}`,
     async (broker) => {
-      await raiseFeatures(broker);
       const batch = compressBatch(batchOf(["x".repeat(1_000)]), "zstd");
       for (const _ of [1, 2, 3, 4]) await broker.produce("a", batch);
       const fetchCodecs = async (fetchOffset, version = 11) => {
@@ -360,7 +350,6 @@ for (const outcome of ["open", "abort"]) {
     `the records of a transaction are not prepared: ${outcome}`,
     async (broker) => {
       broker.context.servesUncommitted = true;
-      await raiseFeatures(broker);
       const producer = await TransactionalProducer.open(broker);
       const large = "x".repeat(40_000);
       for (const value of [large, large, large]) {
@@ -384,7 +373,6 @@ testBroker(
   "the rest of an entry of an open transaction is not held",
   async (broker) => {
     broker.context.servesUncommitted = true;
-    await raiseFeatures(broker);
     const producer = await TransactionalProducer.open(broker);
     const { producerId: id, producerEpoch: epoch } = producer.identity;
     const values = Array(2_000).fill("x".repeat(KIB));

@@ -1,6 +1,5 @@
 /** Tests that every transactional producer is fenced when history may have been lost. */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { createLabelCommand } from "../../../../core/cluster/features/feature_state.ts";
 import { CONSUMER_GROUPS } from "../../../../core/cluster/section_tags.ts";
 import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
@@ -61,9 +60,9 @@ async function checkCommit(broker: TestBroker): Promise<string | undefined> {
 }
 
 testBroker(
-  "RecoveryFence fences idle and open producers, at feature level 9",
+  "RecoveryFence fences idle and open producers",
   async (broker) => {
-    const { transactions, features } = broker.node.replica.sections;
+    const { transactions } = broker.node.replica.sections;
     const producers = [
       await commit(broker, { id: "idle", value: "committed" }),
       await open(broker, { id: "open", value: "open" }),
@@ -74,10 +73,7 @@ testBroker(
     for (const producer of producers) await producer.assertFenced();
     assert.equal(await successor.end("commit"), 0);
     assert.deepEqual(await read(broker), ["0 committed", "2 new"]);
-    assert.deepEqual([transactions.get("open")?.owner, features.level], [
-      "root",
-      9,
-    ]);
+    assert.equal(transactions.get("open")?.owner, "root");
     await requestFence(broker);
     await commit(broker, { id: "other" });
     await successor.assertFenced();
@@ -153,11 +149,6 @@ for (const hasLostHistory of [false, true]) {
 testBroker(
   "TransactionExpiry ends a fence without transactions, so that later leaders keep the members",
   async (broker) => {
-    await broker.settled(
-      broker.node.replica.featureGate.require(
-        FEATURES.fenceWithoutTransactions,
-      ),
-    );
     await requestFence(broker);
     const expiry = new TransactionExpiry(broker.group, assert.ifError);
     await broker.world.time.run(1_500);
@@ -165,17 +156,6 @@ testBroker(
     await storeMember(broker);
     const { broker: next } = await failOver(broker);
     assert.equal(await checkCommit(next), undefined);
-  },
-);
-
-testBroker(
-  "TransactionExpiry leaves a fence without transactions due below feature level 15",
-  async (broker) => {
-    await requestFence(broker);
-    const expiry = new TransactionExpiry(broker.group, assert.ifError);
-    await broker.world.time.run(1_500);
-    expiry.stop();
-    assert.ok(broker.group.transactions.recoveryFence.isDue);
   },
 );
 

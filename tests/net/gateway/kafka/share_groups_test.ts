@@ -1,4 +1,4 @@
-/** Tests share groups with feature levels, the CLI and backups. */
+/** Tests share groups with the CLI and backups. */
 import assert from "node:assert/strict";
 import { API_VERSIONS } from "../../../../net/protocol/kafka/messages/connection.ts";
 import {
@@ -12,22 +12,14 @@ import { testAgent } from "./support/kafka_agent.ts";
 const JOIN = { groupId: "g", memberId: "a", subscribedTopicNames: ["orders"] };
 
 testAgent(
-  "a pinned cluster hides share.version, and the first share member raises the level",
-  async (kafka, client) => {
-    const isAdvertised = async () =>
-      (await kafka.request(API_VERSIONS, 3, {})).finalizedFeatures
-        .some(({ name }) => name === "share.version");
-    const join = () => kafka.request(SHARE_GROUP_HEARTBEAT, 1, JOIN);
-    await client.pinFeatureLevel(13);
-    assert.equal(await isAdvertised(), false);
-    assert.match(
-      (await join()).errorMessage,
-      /share groups.*pinned at level 13/,
-    );
-    await client.unpinFeatureLevel();
-    assert.equal(await isAdvertised(), true);
-    assert.equal((await join()).errorCode, 0);
-    await assert.rejects(client.pinFeatureLevel(13), /already at level 14/);
+  "ApiVersions announces share groups and the consumer protocol",
+  async (kafka) => {
+    const { finalizedFeatures } = await kafka.request(API_VERSIONS, 3, {});
+    assert.deepEqual(finalizedFeatures.map(({ name }) => name).sort(), [
+      "group.version",
+      "share.version",
+      "transaction.version",
+    ]);
   },
 );
 

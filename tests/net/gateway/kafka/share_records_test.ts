@@ -1,7 +1,6 @@
 /** Tests ShareFetch and ShareAcknowledge. */
 import assert from "node:assert/strict";
 import { getFreeBytes } from "../../../../core/node_budget.ts";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { lostRecordsError } from "../../../../core/pack/lost_records.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
@@ -34,11 +33,10 @@ for (const version of [1, 2]) {
     async (broker) => {
       const [x, y] = await setUp(broker, 8);
       assert.deepEqual(await x.fetch({ version, maxRecords: 6 }), ["0-5/1"]);
-      const acks = [[0, 4, ACCEPT, RELEASE, GAP, REJECT, RELEASE], [
-        5,
-        5,
-        RELEASE,
-      ]];
+      const acks = [
+        [0, 4, ACCEPT, RELEASE, GAP, REJECT, RELEASE],
+        [5, 5, RELEASE],
+      ];
       assert.equal(await x.acknowledge(acks, { version }), 0);
       const response = await y.send(SHARE_FETCH, { version });
       assert.deepEqual(format(response), ["1-1/2", "4-5/2", "6-7/1"]);
@@ -229,10 +227,6 @@ for (const [ending, { end, next }] of Object.entries(QUEUE_ENDINGS)) {
     `a response omits the records of a queue that is ${ending} after they were locked`,
     async (broker) => {
       const [, y] = await setUp(broker, 3);
-      // Otherwise a reset would first wait for the raise of the level.
-      await broker.settled(
-        broker.group.replica.featureGate.require(FEATURES.jobStores),
-      );
       await broker.produce("b", batchOf(["w0", "w1"]));
       const x = new Member(broker, "x", ["b", "a"]);
       // After this record of "b", the next fetch reads "a" first.
@@ -379,10 +373,10 @@ testSingle(
     const [whole, part] = splitBatches(
       response.responses[0].partitions[0].records,
     );
-    assert.deepEqual([whole.batch.length, valuesOf(part.batch).length], [
-      batch.length,
-      5,
-    ]);
+    assert.deepEqual(
+      [whole.batch.length, valuesOf(part.batch).length],
+      [batch.length, 5],
+    );
   },
 );
 

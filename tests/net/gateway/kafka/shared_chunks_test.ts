@@ -19,11 +19,6 @@ import { TransactionalProducer } from "./support/transactional_producer.ts";
 
 const call = createTestCall();
 
-function raiseFeatures(broker) {
-  const raised = broker.node.replica.featureGate.raise({ dryRun: false });
-  return broker.settled(raised);
-}
-
 function getCachedBytes({ group }) {
   return group.nodeBudget.measure().find(({ name }) => name === "batch_cache")
     .usedBytes;
@@ -160,7 +155,6 @@ for (const [change, apply] of Object.entries(CODEC_CHANGES)) {
   testSingle(
     `a compressed batch is not shared across a change of the ${change}`,
     async (broker) => {
-      await raiseFeatures(broker);
       const batch = compressBatch(batchOf(["x".repeat(1_000)]), "zstd");
       await broker.produce("a", batch);
       const fetchCodec = async (version = 11) => {
@@ -185,7 +179,6 @@ testBroker(
   "the records of an open transaction are not shared",
   async (broker) => {
     broker.context.servesUncommitted = true;
-    await raiseFeatures(broker);
     const producer = await TransactionalProducer.open(broker);
     await producer.produce("a", "aborted");
     for (const _ of [1, 2, 3]) {

@@ -1,7 +1,6 @@
 /** Tests ListOffsets by time on topics whose batches are stored as they were produced. */
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { TimeSlicer } from "../../../../core/timing/time_slicer.ts";
 import { LIST_OFFSETS } from "../../../../net/protocol/kafka/messages/records.ts";
@@ -15,15 +14,6 @@ const MAX_TIMESTAMP = -3;
 const NO_TIMESTAMP = -1;
 const BATCH_RECORDS = 40;
 const VALUE = "61".repeat(250);
-
-async function createCluster(configs = {}) {
-  const cluster = await TopicWorld.create(configs);
-  const { broker } = cluster;
-  await broker.settled(
-    broker.node.replica.featureGate.require(FEATURES.packedBatches),
-  );
-  return cluster;
-}
 
 /** Produces one batch with the given timestamps. */
 async function produce({ broker }: TopicWorld, timesMs, codec = "gzip") {
@@ -41,7 +31,7 @@ async function findOffset({ broker }: TopicWorld, timestamp) {
 }
 
 Deno.test("ListOffsets finds unordered times among stored batches and records, also in packs", async () => {
-  await using cluster = await createCluster();
+  await using cluster = await TopicWorld.create({});
   const { broker: { node: { replica } }, time } = cluster;
   const random = new SeededRandom(SEED);
   const timesMs = [];
@@ -73,7 +63,7 @@ Deno.test("ListOffsets finds unordered times among stored batches and records, a
 });
 
 Deno.test("ListOffsets finds the append times of stored batches", async () => {
-  await using cluster = await createCluster({
+  await using cluster = await TopicWorld.create({
     "message.timestamp.type": "LogAppendTime",
   });
   const timesMs = [];
@@ -90,7 +80,7 @@ Deno.test("ListOffsets finds the append times of stored batches", async () => {
 });
 
 Deno.test("ListOffsets decodes only the batch that has the result", async () => {
-  await using cluster = await createCluster();
+  await using cluster = await TopicWorld.create({});
   for (let n = 1; n <= 20; n++) {
     await produce(cluster, Array(BATCH_RECORDS).fill(n));
   }

@@ -30,10 +30,10 @@ const LAG_MAX_MS = 30_000;
 const COMPACT = { "cleanup.policy": "compact" };
 const ERASING = { ...COMPACT, "max.compaction.lag.ms": `${LAG_MAX_MS}` };
 const SUPERSEDED = "superseded value";
-const UPDATES = [{ key: "k", value: SUPERSEDED }, {
-  key: "k",
-  value: "current value",
-}];
+const UPDATES = [
+  { key: "k", value: SUPERSEDED },
+  { key: "k", value: "current value" },
+];
 
 /** The test of a setting's effect. */
 interface Effect {
@@ -71,9 +71,6 @@ const EFFECTS: Record<string, Effect> = {
         const [{ records }] = await broker.fetch({ [TOPIC]: 0 });
         return splitBatches(records).map(({ codec }) => codec);
       };
-      await broker.settled(
-        broker.node.replica.featureGate.raise({ dryRun: false }),
-      );
       await broker.produce(TOPIC, batch);
       await cluster.configure(key, "producer");
       await broker.produce(TOPIC, batch);
@@ -86,9 +83,11 @@ const EFFECTS: Record<string, Effect> = {
     value: "30000",
     configs: ERASING,
     async check(cluster) {
-      await cluster.produce([{ key: "k" }, { key: "k", value: null }, {
-        key: "last",
-      }]);
+      await cluster.produce([
+        { key: "k" },
+        { key: "k", value: null },
+        { key: "last" },
+      ]);
       await cluster.time.run(LAG_MAX_MS);
       assert.deepEqual(await cluster.fetchOffsets(), [1, 2]);
       await cluster.time.run(35_000);
@@ -119,10 +118,10 @@ const EFFECTS: Record<string, Effect> = {
     async check(cluster, key) {
       const produce = async (bytes: number) =>
         (await cluster.broker.produce(TOPIC, batchOf(["x".repeat(bytes)])))[0];
-      assert.deepEqual([await produce(100), await produce(200)], [
-        NONE,
-        MESSAGE_TOO_LARGE,
-      ]);
+      assert.deepEqual(
+        [await produce(100), await produce(200)],
+        [NONE, MESSAGE_TOO_LARGE],
+      );
       await produceNatively(cluster, { value: new Uint8Array(200) });
       // The nodes allow records of 1 MiB and gRPC requests of 3 MiB.
       const large = { value: new Uint8Array(MIB) };
@@ -131,10 +130,10 @@ const EFFECTS: Record<string, Effect> = {
       });
       await cluster.configure(key, "20000000");
       await produceNatively(cluster, large);
-      assert.deepEqual([await produce(MIB), await produce(3 * MIB)], [
-        NONE,
-        NONE,
-      ]);
+      assert.deepEqual(
+        [await produce(MIB), await produce(3 * MIB)],
+        [NONE, NONE],
+      );
       assert.equal(
         explainIgnoredConfig(key, { [key]: `${8 * MIB}` }),
         undefined,
@@ -183,10 +182,10 @@ const EFFECTS: Record<string, Effect> = {
       const batches = await cluster.fetch();
       const appendMs = batches[1].maxTimeMs;
       assert.ok(appendMs >= startMs && appendMs <= cluster.time.wallMs());
-      assert.deepEqual(batches.map((it) => [it.attributes, it.maxTimeMs]), [[
-        0,
-        7,
-      ], [8, appendMs]]);
+      assert.deepEqual(batches.map((it) => [it.attributes, it.maxTimeMs]), [
+        [0, 7],
+        [8, appendMs],
+      ]);
       const maxTimestamp = -3;
       for (const [timestamp, offset] of [[7, 0], [9, 1], [maxTimestamp, 1]]) {
         const topics = [{ name: TOPIC, partitions: [{ timestamp }] }];

@@ -153,10 +153,14 @@ Deno.test("Metadata describes topics in every version, by name and by ID", () =>
     const response = await kafka.request(METADATA, 12, { topics });
     assert.deepEqual(
       response.topics.map(({ name, errorCode }) => [name, errorCode]),
-      [["orders", 0], [null, 100], ["app/events", 0], ["missing", 3], [
-        "a b",
-        17,
-      ], ["", 17]],
+      [
+        ["orders", 0],
+        [null, 100],
+        ["app/events", 0],
+        ["missing", 3],
+        ["a b", 17],
+        ["", 17],
+      ],
     );
   }));
 
@@ -236,10 +240,12 @@ Deno.test("the configuration of a topic maps to the settings of its logs", () =>
     );
     assert.equal(await admin.grow("a", 3), 0);
     assert.deepEqual(await settings("a/2"), [true, 60_000, 1e9]);
-    await admin.alter("a", ["cleanup.policy", SUBTRACT, "compact"], [
-      "retention.bytes",
-      DELETE,
-    ], ["retention.ms", SET, "-1"]);
+    await admin.alter(
+      "a",
+      ["cleanup.policy", SUBTRACT, "compact"],
+      ["retention.bytes", DELETE],
+      ["retention.ms", SET, "-1"],
+    );
     assert.deepEqual(await settings("a/1"), [false, Infinity, "default"]);
     await logs.alter("a", { retentionMs: 7_000 });
     assert.deepEqual(await admin.configs("a"), {
@@ -363,10 +369,10 @@ Deno.test("a native log grows into a topic, which is deleted only as a whole", (
     const { logs } = client();
     await logs.create("a");
     assert.equal(await admin.grow("a", 5, true), 0);
-    assert.deepEqual([await admin.grow("a", 2), await admin.grow("a", 2)], [
-      0,
-      37,
-    ]);
+    assert.deepEqual(
+      [await admin.grow("a", 2), await admin.grow("a", 2)],
+      [0, 37],
+    );
     await assert.rejects(logs.delete("a/1"), /proglog topics delete a/);
     await assert.rejects(logs.delete("a", "dry_run"), /2 partitions/);
     await assert.rejects(logs.rename("a", "b"), /2 partitions/);
@@ -378,24 +384,14 @@ Deno.test("a native log grows into a topic, which is deleted only as a whole", (
       await admin.delete({ topicId: (await admin.describe("a")).topicId }),
       0,
     );
-    assert.deepEqual([
-      await admin.delete({ name: "a" }),
-      await admin.delete({ name: "default" }),
-    ], [3, 44]);
-    await assert.rejects(logs.describe("a/1"), { code: "not_found" });
-  }));
-
-Deno.test("a pinned cluster has only plain topics, and says why", () =>
-  withBroker({}, async (admin, { client }) => {
-    await client().pinFeatureLevel(1);
-    const { errorCode, errorMessage } = await admin.create("a");
-    assert.equal(errorCode, 44);
-    assert.match(`${errorMessage}`, /pinned at level 1/);
-    assert.equal(
-      (await admin.create("a", {}, { numPartitions: 1 })).errorCode,
-      0,
+    assert.deepEqual(
+      [
+        await admin.delete({ name: "a" }),
+        await admin.delete({ name: "default" }),
+      ],
+      [3, 44],
     );
-    assert.equal(await admin.delete({ name: "a" }), 0);
+    await assert.rejects(logs.describe("a/1"), { code: "not_found" });
   }));
 
 Deno.test("the policy decides which topics a caller sees and changes", () =>
@@ -538,9 +534,8 @@ Deno.test("the Kafka port rejects a minimum compaction lag above the maximum", (
     assert.equal(await admin.alter("native", ["retention.ms", SET, "5"]), 0);
   }));
 
-Deno.test("long and reserved topic names raise the feature level, unless it is pinned", () =>
-  withBroker({}, async (admin, running) => {
-    const client = running.client();
+Deno.test("topics with long and reserved names can be created and grown", () =>
+  withBroker({}, async (admin) => {
     const { POLICY_VIOLATION } = KAFKA_ERROR;
     const long = "a".repeat(249);
     const useNames = async () => [
@@ -548,9 +543,6 @@ Deno.test("long and reserved topic names raise the feature level, unless it is p
       (await admin.create("b.dead", { "cleanup.policy": "compact" })).errorCode,
       await admin.grow("default", 2),
     ];
-    await client.pinFeatureLevel(6);
-    assert.deepEqual(await useNames(), Array(3).fill(POLICY_VIOLATION));
-    await client.unpinFeatureLevel();
     assert.deepEqual(await useNames(), [0, 0, 0]);
     assert.equal(await admin.grow(long, 10_000, true), 0);
     assert.equal(await admin.grow(long, 2), 0);

@@ -1,6 +1,5 @@
 /** Tests transactional IDs after a timeout, after their compaction and at their limits. */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { producerKey } from "../../../../core/cluster/producers/producer_table.ts";
 import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
 import { COMPACT_ID_BYTES_MAX } from "../../../../core/limits.ts";
@@ -28,24 +27,6 @@ import { TransactionalProducer } from "./support/transactional_producer.ts";
 const { open } = TransactionalProducer;
 const STALE_EPOCH = KAFKA_ERROR.INVALID_PRODUCER_EPOCH;
 
-/** Defines a test at the feature level of compacted IDs. */
-function testIds(
-  name: string,
-  test: (broker: TestBroker) => Promise<void>,
-): void {
-  testBroker(name, async (broker) => {
-    for (
-      const { replica } of [
-        broker.node,
-        ...broker.world.getFollowers(broker.node),
-      ]
-    ) {
-      replica.sections.features.raiseTo(FEATURES.idleTransactionalIds);
-    }
-    await test(broker);
-  });
-}
-
 async function expire(broker: TestBroker): Promise<void> {
   const { replica, transactions } = broker.group;
   assert(
@@ -66,7 +47,7 @@ async function commitNext(producer: TransactionalProducer): Promise<void> {
 }
 
 for (const storage of ["recent", "compacted"]) {
-  testIds(
+  testBroker(
     `EndTxn lets the producer of a ${storage} ID abort after a timeout, and keep its epoch`,
     async (broker) => {
       const producer = await open(broker);
@@ -79,36 +60,22 @@ for (const storage of ["recent", "compacted"]) {
       assert.deepEqual(await producer.add("b"), [0]);
       assert.equal(await producer.produce("b", "second half"), STALE_EPOCH);
       assert.equal(await producer.end("commit"), STALE_EPOCH);
-      assert.deepEqual([
-        await producer.end("abort"),
-        await producer.end("abort"),
-      ], [0, 0]);
+      assert.deepEqual(
+        [await producer.end("abort"), await producer.end("abort")],
+        [0, 0],
+      );
       assert.equal(await producer.end("commit"), KAFKA_ERROR.INVALID_TXN_STATE);
       await commitNext(producer);
-      assert.deepEqual([await read(broker), await read(broker, "b")], [[
-        "1 next",
-      ], []]);
+      assert.deepEqual(
+        [await read(broker), await read(broker, "b")],
+        [["1 next"], []],
+      );
       assert.deepEqual(await fetchOffset(broker), [0, -1]);
     },
   );
 }
 
 testBroker(
-  "EndTxn accepts the abort of an expired transaction below feature level 11",
-  async (broker) => {
-    const producer = await open(broker);
-    await expire(broker);
-    assert.deepEqual([await producer.end("abort"), await producer.init()], [
-      0,
-      0,
-    ]);
-    await commitNext(producer);
-    assert.equal(await compact(broker), 0);
-    assert.equal(broker.node.replica.sections.features.level, 9);
-  },
-);
-
-testIds(
   "EndTxn does not restore an expired epoch after a later one was issued",
   async (broker) => {
     const producer = await open(broker);
@@ -130,7 +97,7 @@ testIds(
 );
 
 for (const cause of ["a timeout", "another producer"]) {
-  testIds(
+  testBroker(
     `compactIds() skips an ID whose batch was overtaken by ${cause}`,
     async (broker) => {
       const producer = await open(broker);
@@ -155,7 +122,7 @@ for (const cause of ["a timeout", "another producer"]) {
   );
 }
 
-testIds(
+testBroker(
   "TransactionExpiry keeps an ID until its overtaken batch is applied",
   async (broker) => {
     const { group, world: { time } } = broker;
@@ -180,7 +147,7 @@ testIds(
   },
 );
 
-testIds(
+testBroker(
   "EndTxn rejects a delayed abort after the sessions of compacted IDs are pruned",
   async (broker) => {
     const producer = await open(broker);
@@ -208,7 +175,7 @@ testIds(
   },
 );
 
-testIds(
+testBroker(
   "Produce continues after other transactions have evicted the producer's sequence",
   async (broker) => {
     const producer = await open(broker);
@@ -222,7 +189,7 @@ testIds(
   },
 );
 
-testIds("RecoveryFence fences compacted IDs", async (broker) => {
+testBroker("RecoveryFence fences compacted IDs", async (broker) => {
   const producer = await open(broker);
   await producer.end("commit");
   await compact(broker);
@@ -234,7 +201,7 @@ testIds("RecoveryFence fences compacted IDs", async (broker) => {
   await commitNext(successor);
 });
 
-testIds(
+testBroker(
   "TransactionExpiry deletes a compacted ID after the configured time",
   async (broker) => {
     const { group, world: { time } } = broker;
@@ -261,7 +228,7 @@ testIds(
   },
 );
 
-testIds(
+testBroker(
   "InitProducerId rejects only the new IDs of a subject at its limit, and logs why",
   async (broker) => {
     const reasons: string[] = [];
@@ -279,10 +246,10 @@ testIds(
     }
     assert.equal(await init("flink", "new"), KAFKA_ERROR.POLICY_VIOLATION);
     assert.equal(await init("other", "new"), KAFKA_ERROR.POLICY_VIOLATION);
-    assert.deepEqual([await init("shop", "new"), await init("flink", "old")], [
-      0,
-      0,
-    ]);
+    assert.deepEqual(
+      [await init("shop", "new"), await init("flink", "old")],
+      [0, 0],
+    );
     assert.equal(
       await init("shop", "x".repeat(300)),
       KAFKA_ERROR.INVALID_REQUEST,

@@ -52,10 +52,10 @@ testBroker(
     await producer.add("b");
     await producer.produce("b", "y");
     const { lastIndex } = broker.node.replica.status();
-    assert.deepEqual([
-      await producer.addGroup(),
-      await producer.commitOffset(1),
-    ], [0, 0]);
+    assert.deepEqual(
+      [await producer.addGroup(), await producer.commitOffset(1)],
+      [0, 0],
+    );
     assert.equal(broker.node.replica.status().lastIndex, lastIndex + 1);
     assert.deepEqual([await read(broker), await read(broker, "b")], [[], []]);
     const waiting = broker.startFetch({ a: 0 }, { maxWaitMs: 300_000 });
@@ -81,12 +81,10 @@ testBroker(
     for (const offset of [1, 2, 3]) {
       const [{ errorCode, records, lastStableOffset, highWatermark }] =
         await broker.fetch({ a: offset });
-      assert.deepEqual([
-        errorCode,
-        records.length,
-        lastStableOffset,
-        highWatermark,
-      ], [0, 0, 1, 3]);
+      assert.deepEqual(
+        [errorCode, records.length, lastStableOffset, highWatermark],
+        [0, 0, 1, 3],
+      );
     }
     assert.equal(
       (await broker.fetch({ a: 4 }))[0].errorCode,
@@ -213,10 +211,10 @@ testBroker(
     await producer.add("a");
     await broker.world.time.until(() => data.responses.length === 1);
     await producer.end("commit");
-    assert.deepEqual([data.errorCodes, await read(broker)], [
-      [INVALID_STATE],
-      [],
-    ]);
+    assert.deepEqual(
+      [data.errorCodes, await read(broker)],
+      [[INVALID_STATE], []],
+    );
   },
 );
 
@@ -260,16 +258,19 @@ testBroker(
     const { broker, oldConnection } = await failOver(first);
     const newcomer = new TransactionalProducer(broker, "new");
     newcomer.connection = producer.connection = oldConnection;
-    assert.deepEqual([await newcomer.init(), await newcomer.add("b")], [0, [
-      0,
-    ]]);
+    assert.deepEqual(
+      [await newcomer.init(), await newcomer.add("b")],
+      [0, [
+        0,
+      ]],
+    );
     assert.equal(await producer.end("abort"), "closed");
     assert.deepEqual(await fetchOffset(broker), UNSTABLE);
     producer.connection = broker.connect();
-    assert.deepEqual([await producer.add("b"), await producer.addGroup()], [
-      [0],
-      0,
-    ]);
+    assert.deepEqual(
+      [await producer.add("b"), await producer.addGroup()],
+      [[0], 0],
+    );
     assert.equal(await producer.produce("a", "y"), 0);
     assert.equal(await producer.end("commit"), 0);
     assert.deepEqual(await read(broker), ["0 x", "1 y"]);
@@ -421,10 +422,10 @@ testBroker(
   async (broker) => {
     const fenced = await open(broker, { value: "fenced" });
     const producer = await open(broker);
-    assert.deepEqual([
-      fenced.identity.producerEpoch,
-      producer.identity.producerEpoch,
-    ], [0, 1]);
+    assert.deepEqual(
+      [fenced.identity.producerEpoch, producer.identity.producerEpoch],
+      [0, 1],
+    );
     await fenced.assertFenced();
     await producer.end("commit");
     assert.deepEqual(await read(broker), ["1 x"]);
@@ -432,9 +433,8 @@ testBroker(
 );
 
 testBroker(
-  "InitProducerId rejects an invalid request without raising the feature level",
+  "InitProducerId rejects an invalid request",
   async (broker) => {
-    const { level } = broker.group.replica.features;
     const cases = [
       [{ transactionTimeoutMs: 0 }, KAFKA_ERROR.INVALID_TRANSACTION_TIMEOUT],
       [
@@ -452,7 +452,6 @@ testBroker(
         code,
       );
     }
-    assert.equal(broker.group.replica.features.level, level);
     assert.equal((await request(broker, INIT_PRODUCER_ID, valid)).errorCode, 0);
   },
 );
@@ -494,10 +493,10 @@ testBroker(
       INVALID_STATE,
     );
     assert.equal(await producer.end("commit"), 0);
-    assert.deepEqual([await read(broker), await read(broker, "b")], [
-      ["0 x"],
-      [],
-    ]);
+    assert.deepEqual(
+      [await read(broker), await read(broker, "b")],
+      [["0 x"], []],
+    );
   },
 );
 
@@ -628,9 +627,11 @@ testBroker(
     };
     assert.deepEqual(await list({}), ["done CompleteCommit", "t Ongoing"]);
     for (
-      const filter of [{ stateFilters: ["Ongoing"] }, {
-        producerIdFilters: [identity.producerId],
-      }, { durationFilter: 0 }]
+      const filter of [
+        { stateFilters: ["Ongoing"] },
+        { producerIdFilters: [identity.producerId] },
+        { durationFilter: 0 },
+      ]
     ) {
       assert.deepEqual(await list(filter), ["t Ongoing"]);
     }
@@ -643,10 +644,10 @@ testBroker(
     const unknown = await request(broker, LIST_TRANSACTIONS, {
       stateFilters: ["PrepareAbort", "Other"],
     });
-    assert.deepEqual([unknown.unknownStateFilters, unknown.transactionStates], [
-      ["Other"],
-      [],
-    ]);
+    assert.deepEqual(
+      [unknown.unknownStateFilters, unknown.transactionStates],
+      [["Other"], []],
+    );
 
     const topics = [{ name: "a", partitions: [0] }];
     const { transactionStates: [described, missing] } = await request(

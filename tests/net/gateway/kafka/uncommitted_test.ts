@@ -27,9 +27,6 @@ const COMMITTED = { isolationLevel: 1 };
 function testOpen(name: string, { servesUncommitted }, test): void {
   testBroker(name, async (broker) => {
     broker.context.servesUncommitted = servesUncommitted;
-    await broker.settled(
-      broker.node.replica.featureGate.raise({ dryRun: false }),
-    );
     const producer = new TransactionalProducer(broker);
     await producer.init(900_000);
     await producer.add("a");

@@ -29,7 +29,7 @@ Deno.test("a cursor identifies its stream, also when its counter overflows", () 
   }
 });
 
-Deno.test("a cursor of 0.2.0 or one that a client made up matches every stream", () => {
+Deno.test("a cursor of another form matches every stream", () => {
   for (const cursor of [undefined, "", "1939680", `${nowMs}`, "abc"]) {
     assert.equal(isForOtherStream(cursor, first), false);
   }

@@ -8,7 +8,7 @@ import { dialGrpc } from "../../../../net/protocol/grpc/dial.ts";
 import type { GrpcClient } from "../../../../net/protocol/grpc/grpc_client.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
 import { asProglogError } from "../../../../net/rpc/error_status.ts";
-import { StreamCache } from "../../../../net/gateway/streams/stream_cache.ts";
+import { StateCache } from "../../../../net/service/streams/state_cache.ts";
 import { LogStreamStore } from "../../../../net/gateway/streams/log_streams.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
@@ -45,7 +45,6 @@ function callsOverGrpc(client: GrpcClient): LogCalls {
     describe: bind(Logs.method.describe),
     alter: bind(Logs.method.alter),
     delete: bind(Logs.method.delete),
-    produce: bind(Log.method.produce),
     append: bind(Logs.method.appendToStream),
     authorize: () => undefined,
     createToken: () => crypto.randomUUID().slice(-12),
@@ -63,14 +62,6 @@ function callsOverGrpc(client: GrpcClient): LogCalls {
     follow: () => Promise.reject(new Error("These tests never wait")),
     waitForRecord: () => Promise.reject(new Error("These tests never wait")),
   };
-}
-
-/** Returns the operations of an agent whose version lacks `append`. */
-function withOlderLeader(calls: LogCalls): LogCalls {
-  const error = new ProglogError("not_found", "No such call", {
-    details: { kind: "older_agent" },
-  });
-  return { ...calls, append: () => Promise.reject(error) };
 }
 
 async function withCalls(test: (calls: LogCalls) => Promise<void>) {
@@ -110,22 +101,20 @@ async function readTexts(
   }
 }
 
-Deno.test("with an older leader, appends through two nodes are stored once and in order despite lost responses", () =>
+Deno.test("appends through two nodes are stored once and in order despite lost responses", () =>
   withCalls(async (calls) => {
     const random = new SeededRandom(5);
     const lossy: LogCalls = {
-      ...withOlderLeader(calls),
-      produce: async (request) => {
+      ...calls,
+      append: async (request) => {
         const isLost = random.chance(0.3);
         const isDone = random.chance(0.5);
-        if (!isLost) return await calls.produce(request);
-        if (isDone) await calls.produce(request);
+        if (!isLost) return await calls.append(request);
+        if (isDone) await calls.append(request);
         throw new ProglogError("outcome_unknown", "The response was lost");
       },
     };
-    const nodes = [1, 2].map(() =>
-      new LogStreamStore(lossy, new StreamCache())
-    );
+    const nodes = [1, 2].map(() => new LogStreamStore(lossy, new StateCache()));
     await nodes[0]!.create("s", TEXT, NOTHING);
     await Promise.all(nodes.map(async (node, at) => {
       for (let n = 0; n < 15; n++) {
@@ -144,7 +133,7 @@ Deno.test("with an older leader, appends through two nodes are stored once and i
 Deno.test("concurrent appends never follow the close of a stream", () =>
   withCalls(async (calls) => {
     const [one, other] = [1, 2].map(() =>
-      new LogStreamStore(calls, new StreamCache())
+      new LogStreamStore(calls, new StateCache())
     ) as [LogStreamStore, LogStreamStore];
     await one.create("s", TEXT, message("first"));
     const appends = Array.from(
@@ -158,15 +147,15 @@ Deno.test("concurrent appends never follow the close of a stream", () =>
     assert.ok(results.every(({ kind }) => /appended|closed/.test(kind)));
     assert.equal((await readTexts(other, "s")).length, 1 + done);
     const stream = await other.find("s", "inspect");
-    assert.deepEqual([stream?.isClosed, stream?.stableOffset], [
-      true,
-      1 + done,
-    ]);
+    assert.deepEqual(
+      [stream?.isClosed, stream?.stableOffset],
+      [true, 1 + done],
+    );
   }));
 
 Deno.test("a plain log accepts appends only after it is turned into a stream", () =>
   withCalls(async (calls) => {
-    const streams = new LogStreamStore(calls, new StreamCache());
+    const streams = new LogStreamStore(calls, new StateCache());
     await assert.rejects(
       streams.append("default", message("x")),
       /not a stream yet: PUT makes it one/,
@@ -178,11 +167,11 @@ Deno.test("a plain log accepts appends only after it is turned into a stream", (
 
 Deno.test("create() stores its first append exactly once, however it is retried", () =>
   withCalls(async (calls) => {
-    const streams = new LogStreamStore(calls, new StreamCache());
+    const streams = new LogStreamStore(calls, new StateCache());
     const full = new ProglogError("disk_full", "The disk is full");
     const failing = new LogStreamStore(
       { ...calls, append: () => Promise.reject(full) },
-      new StreamCache(),
+      new StateCache(),
     );
     const fail = (name: string, append = message("x")) =>
       assert.rejects(failing.create(name, TEXT, append), full);
@@ -214,7 +203,7 @@ Deno.test("create() stores its first append exactly once, however it is retried"
 
 Deno.test("a request does not modify a stream that replaces its target just before the write", (t) =>
   withCalls(async (calls) => {
-    const other = new LogStreamStore(calls, new StreamCache());
+    const other = new LogStreamStore(calls, new StateCache());
     const owner = (generation: string) => ({ generation, timeoutMs: 0 });
     const close = { messages: [], closesStream: true, generation: "old" };
     const cases = {
@@ -244,7 +233,7 @@ Deno.test("a request does not modify a stream that replaces its target just befo
             return await calls[lastCall](body);
           },
         };
-        await request(new LogStreamStore(replacing, new StreamCache()));
+        await request(new LogStreamStore(replacing, new StateCache()));
         const stream = await other.find("s", "inspect");
         await other.delete("s");
         assert.deepEqual(
@@ -257,7 +246,7 @@ Deno.test("a request does not modify a stream that replaces its target just befo
 
 Deno.test("find() returns if the stream is replaced while its last record is read", () =>
   withCalls(async (calls) => {
-    const other = new LogStreamStore(calls, new StreamCache());
+    const other = new LogStreamStore(calls, new StateCache());
     await other.create("s", TEXT, message("x"));
     let readCount = 0;
     const replacing: LogCalls = {
@@ -271,7 +260,7 @@ Deno.test("find() returns if the stream is replaced while its last record is rea
         return await calls.fetch(request);
       },
     };
-    const stream = await new LogStreamStore(replacing, new StreamCache()).find(
+    const stream = await new LogStreamStore(replacing, new StateCache()).find(
       "s",
       "inspect",
     );

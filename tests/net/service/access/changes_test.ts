@@ -23,10 +23,8 @@ const outcomes = ({ results }) => results.map(({ outcome }) => outcome);
 const rule = (text: string) => put(grant(text));
 const NODE = { subject: "peer", role: "peer", address: "test" };
 
-Deno.test("change() raises the feature level only if it changes something", () =>
+Deno.test("change() stores nothing for an empty, unchanged, previewed or rejected change", () =>
   withChanges(async (change, cluster) => {
-    const { replica, service } = cluster.leader;
-    const { level } = replica.sections.features;
     await change([]);
     assert.deepEqual(outcomes(await change([remove(role("r"))])), [
       "unchanged",
@@ -40,14 +38,7 @@ Deno.test("change() raises the feature level only if it changes something", () =
       ({ code, details }) =>
         code === "not_found" && Number(details.change) === 1,
     );
-    await cluster.settled(
-      service.admin.pinFeatureLevel(callAs("bob"), { level }),
-    );
-    await assert.rejects(change([put(role("r"))]), /pinned/);
-    assert.deepEqual(
-      [replica.sections.features.level, replica.access.revision],
-      [level, 0],
-    );
+    assert.equal(cluster.leader.replica.access.revision, 0);
   }));
 
 Deno.test("change() reports each result, and checks the expected revision", () =>
@@ -112,10 +103,10 @@ Deno.test("change() serializes concurrent callers, and authorizes each in its tu
       send("bob", rule("deny alice alter:cluster")),
       send("alice", put(role("late"))),
     ]));
-    assert.deepEqual([first.status, second.reason?.code], [
-      "fulfilled",
-      "permission_denied",
-    ]);
+    assert.deepEqual(
+      [first.status, second.reason?.code],
+      ["fulfilled", "permission_denied"],
+    );
   }));
 
 Deno.test("change() limits a manager to its own access and users", () =>
@@ -269,10 +260,12 @@ Deno.test("list() pages through every selection", () =>
       ]),
     ]);
     for (
-      const [filter, count] of [[{}, 14], [{ subject: "u" }, 6], [
-        { role: "u" },
-        4,
-      ], [{ kinds: ["token"] }, 4]]
+      const [filter, count] of [
+        [{}, 14],
+        [{ subject: "u" }, 6],
+        [{ role: "u" }, 4],
+        [{ kinds: ["token"] }, 4],
+      ]
     ) {
       const entries = await list({ ...filter, limit: 1 });
       assert.equal(entries.length, count);

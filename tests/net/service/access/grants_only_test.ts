@@ -8,7 +8,7 @@ import {
 } from "../../../../net/protocol/kafka/messages/offsets.ts";
 import { Consumers } from "../../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
-import { callAs, grant, put, remove, role, withChanges } from "./changes.ts";
+import { callAs, grant, put, remove, withChanges } from "./changes.ts";
 import { setGrants } from "./grants.ts";
 import {
   run,
@@ -163,19 +163,4 @@ Deno.test("only an administrator sets grants-only, and only one with all resourc
       /does not have all:group:\*/,
     );
     await change([remove(GRANTS_ONLY)]);
-  }));
-
-Deno.test("a change that names a setting needs feature level 14", () =>
-  withChanges(async (change, cluster) => {
-    const { featureGate, features } = cluster.leader.group.replica;
-    await cluster.settled(featureGate.pin(13));
-    for (const setting of [put(GRANTS_ONLY), remove(GRANTS_ONLY)]) {
-      await assert.rejects(
-        change([put(role("a")), setting]),
-        /pinned at level 13/,
-      );
-    }
-    await cluster.settled(featureGate.unpin());
-    await change([put(GRANTS_ONLY)]);
-    assert.equal(features.level, 14);
   }));

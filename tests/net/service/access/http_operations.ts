@@ -8,7 +8,6 @@ import {
   row,
   TEXT,
   withAnswer,
-  withFailedAnswer,
   withKey,
 } from "./operation.ts";
 import { allOf, canSee, has } from "./permissions.ts";
@@ -85,16 +84,6 @@ function answerOperations(): Operation[] {
       variant: "with an offset",
       setup,
     }),
-    row(
-      http("GET", `/v1/stream/${name}.error`),
-      allOf(consume, canSee(`${name}.error`)),
-      "leader",
-      {
-        variant: "of the error of an answer",
-        deniedStatus: "HTTP 404",
-        setup: withFailedAnswer,
-      },
-    ),
     row(http("DELETE", url), allOf(consume, has("admin", name)), "leader", {
       mayAllow: has("admin", name),
       setup,

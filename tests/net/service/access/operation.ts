@@ -121,14 +121,6 @@ export const withAnswer: Setup = async (cluster) => {
   await run(cluster, http("GET", url));
 };
 
-/** Adds the answer "orders-answer", which has failed. */
-export const withFailedAnswer: Setup = async (cluster) => {
-  await withAnswer(cluster);
-  const url = `/v1/stream/orders-answer:answer?generation=${GENERATION}`;
-  await run(cluster, http("POST", `${url}&outcome=error`, { body: SECRET }));
-  await run(cluster, http("GET", url));
-};
-
 /** Adds the cursors "own" and "foreign". */
 export const withCursors: Setup = async (cluster) => {
   for (const [name, owner] of OWNERS) {

@@ -1,19 +1,17 @@
 /** Tests logins, sessions and logouts on three replicas in virtual time. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { Draft } from "../../../../core/cluster/access/changes.ts";
-import { EntryStore } from "../../../../core/cluster/access/entry_store.ts";
 import { CREDENTIAL_LOGOUTS_MAX } from "../../../../core/cluster/access/logouts.ts";
 import { derivePassword, findClientKey } from "../../../../net/passwords.ts";
 import {
   formatSession,
   startSession,
-  toLogoutEntry,
 } from "../../../../net/service/access/sessions.ts";
 import { fc } from "../../../support/property.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import { callAs, put, remove, token, user, withChanges } from "./changes.ts";
 import { TOKEN as FILE_TOKEN, toPeer } from "./cluster.ts";
+import { encodeAccessCommand } from "../../../../core/cluster/access/access_state.ts";
 
 const HOUR_MS = 3_600_000;
 const REJECTED = { code: "unauthenticated" };
@@ -194,12 +192,20 @@ Deno.test("logOut() ends the oldest sessions of a credential instead of failing 
     assert.equal(admit(foreign).subject, "cy");
   }));
 
-Deno.test("logOut() ends a session while the feature level is pinned, and listings omit its entry", () =>
-  withSessions(async ({ cluster, admit, logIn, logOut }) => {
+Deno.test("a logout that is stored as a token ends its session, and listings omit it", () =>
+  withSessions(async ({ cluster, admit, logIn }) => {
     const { replica, service } = cluster.leader;
-    await cluster.settled(replica.featureGate.pin(15));
     const session = await logIn(ANN_TOKEN);
-    await logOut(session);
+    const entry = {
+      ...token("ann"),
+      hash: service.authenticator.openSession(session).logoutHash,
+      untilMs: cluster.world.time.wallMs(),
+      createdBy: "*logout",
+    };
+    const { revision } = replica.access;
+    const command = encodeAccessCommand({ revision, changes: [put(entry)] });
+    assert.ok((await cluster.settled(replica.execute(command))).ok);
+    await cluster.world.converge();
     assert.throws(() => admit(session), REJECTED);
     assert.ok(replica.access.logouts.isEmpty);
     const { entries } = await cluster.settled(
@@ -207,20 +213,3 @@ Deno.test("logOut() ends a session while the feature level is pinned, and listin
     );
     assert.equal(entries.length, 2);
   }));
-
-Deno.test("toLogoutEntry() returns an entry that is removed a day after its session", () => {
-  const nowMs = Date.UTC(2030, 0);
-  const login = { stored: token("ann"), secret: Buffer.from("ann") };
-  const session = startSession(login, { id: "a", nowMs });
-  const draft = new Draft(new EntryStore(), nowMs);
-  // The owner of a credential can choose any end.
-  const entry = toLogoutEntry({ ...session, endMs: 2 * nowMs }, nowMs);
-  draft.apply(put(entry));
-  for (const [hours, isKept] of [[35, true], [37, false]]) {
-    draft.pruneTokens({
-      trustedMs: nowMs + hours * HOUR_MS,
-      bytesMax: Infinity,
-    });
-    assert.equal(draft.store.find(entry) !== undefined, isKept);
-  }
-});

@@ -6,11 +6,13 @@ import { DAY_MS, HOUR_MS, MINUTE_MS } from "../../../../core/timing/time.ts";
 import { TableGate } from "../../../../net/service/limits/table_gate.ts";
 
 function createGate(sections = new Sections({})): TableGate {
-  const featureGate = { require: () => Promise.resolve() };
-  return new TableGate({ sections, featureGate }, {
-    getRules: () => [{ subject: "*", resource: "producers", max: 1 }],
-    limits: { logs: 100 },
-  });
+  return new TableGate(
+    { sections },
+    {
+      getRules: () => [{ subject: "*", resource: "producers", max: 1 }],
+      limits: { logs: 100 },
+    },
+  );
 }
 
 function admit(
@@ -120,9 +122,10 @@ Deno.test("run() releases the entries of a failed change, and bounds the interna
 
 Deno.test("TableGate rejects only the new entries of clients while memory is exhausted", () => {
   let isExhausted = false;
-  const gate = new TableGate({ sections: new Sections({}) }, {
-    isMemoryExhausted: () => isExhausted,
-  });
+  const gate = new TableGate(
+    { sections: new Sections({}) },
+    { isMemoryExhausted: () => isExhausted },
+  );
   const claims = [{
     table: "logs",
     subject: "ann",
@@ -137,10 +140,10 @@ Deno.test("TableGate rejects only the new entries of clients while memory is exh
     message: /memory budget is exhausted/,
   });
   gate.check(claims, "internal");
-  assert.deepEqual([admit(gate, 1n, 1), admit(gate, 2n, 1)], [
-    undefined,
-    "overloaded",
-  ]);
+  assert.deepEqual(
+    [admit(gate, 1n, 1), admit(gate, 2n, 1)],
+    [undefined, "overloaded"],
+  );
   isExhausted = false;
   gate.check(claims);
   assert.equal(admit(gate, 2n, 2), undefined);

@@ -406,20 +406,18 @@ Deno.test("an agent that ignores the batches is not taken to have imported them"
   await assert.rejects(importBatches(send, range), /upgrade every node/);
 });
 
-for (const [featureLevelPin, expected] of [[14, 0], [15, 9]]) {
-  Deno.test(`at level ${featureLevelPin}, an import leaves the offset ${expected} in the label of its copy`, async () => {
-    await using cluster = await TestCluster.start({ featureLevelPin });
-    const { client } = cluster;
-    const log = "copied";
-    await client.topics.create(log);
-    await client.logs.alter(log, {
-      labels: { "copy.kafka": "c/t 0 switched" },
-    });
-    const batch = buildSourceBatch(recordsAt([2, 3]));
-    await openTopic({ client }, log).append(0, 9, [batch]);
-    await client.produce(["own"], { log });
-    const { labels, nextOffset } = await client.logs.describe(log);
-    assert.equal(nextOffset, 10);
-    assert.equal(labels["copy.kafka"], `c/t ${expected} switched`);
+Deno.test("an import leaves its end in the label of its copy", async () => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+  const log = "copied";
+  await client.topics.create(log);
+  await client.logs.alter(log, {
+    labels: { "copy.kafka": "c/t 0 switched" },
   });
-}
+  const batch = buildSourceBatch(recordsAt([2, 3]));
+  await openTopic({ client }, log).append(0, 9, [batch]);
+  await client.produce(["own"], { log });
+  const { labels, nextOffset } = await client.logs.describe(log);
+  assert.equal(nextOffset, 10);
+  assert.equal(labels["copy.kafka"], "c/t 9 switched");
+});

@@ -1,6 +1,5 @@
 /** Tests that a stream which stores deltas remembers its producers. */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeBaseCommand } from "../../../../core/cluster/streams/stream_bases.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { ReplicaReader } from "../../../../core/replica/reads/reader.ts";
@@ -16,7 +15,6 @@ import { StreamCluster, texts } from "./stream_cluster.ts";
 /** Starts a cluster whose stream has had `count` producers, and tracks their sequences. */
 async function start(
   count: number,
-  level: number = FEATURES.streamDeltas.level,
   worldOptions = {},
 ) {
   const { cluster, world, time, leader: first } = await StreamCluster.start(
@@ -24,9 +22,6 @@ async function start(
     worldOptions,
   );
   let leader = first;
-  await time.settled(
-    leader.replica.featureGate.raise({ level, dryRun: false }),
-  );
   /** The last sequence number of each producer, least recently used first. */
   const sequences = new Map<number, number>();
   const send = (writer: number, sequence: number, epoch = 1) =>
@@ -123,18 +118,16 @@ async function start(
   return stream;
 }
 
-Deno.test("past producers add little to the size of an append, from level 13 on", async () => {
-  const measure = async (count: number, level: number) => {
-    const { time, replica, log, append } = await start(count, level);
+Deno.test("past producers add little to the size of an append", async () => {
+  const measure = async (count: number) => {
+    const { time, replica, log, append } = await start(count);
     const getSize = () => replica.sections.logs.get(log.id).sizeBytes;
     const before = getSize();
     for (let n = 0; n < 170; n++) await time.settled(append(0));
-    assert.equal(replica.sections.features.level, level);
     return getSize() - before;
   };
-  const young = await measure(1, 13);
-  assert.ok(await measure(100, 13) < 1.4 * young);
-  assert.ok(await measure(100, 12) > 10 * young);
+  const young = await measure(1);
+  assert.ok(await measure(100) < 1.4 * young);
 });
 
 Deno.test("a stream remembers its producers through trims, foreign records and failovers", async () => {
@@ -253,7 +246,7 @@ Deno.test("an emptied stream leaves the reserved space to other bases", async ()
 });
 
 Deno.test("a trim saves the base of a stream while all disks are full", async () => {
-  const stream = await start(10, FEATURES.streamDeltas.level, {
+  const stream = await start(10, {
     reserveBytes: 40_000,
   });
   const { time, cluster: { world } } = stream;

@@ -134,7 +134,7 @@ Deno.test("a deposed leader does not reject an append because of its stale state
 
 Deno.test("a batch is validated again if its log grows before it is proposed", async () => {
   const { cluster, time, leader } = await StreamCluster.start();
-  // The record that a follower running 0.2.0 writes to close the stream.
+  // A record that closes the stream without passing through the appender.
   const state = new TextEncoder().encode('{"token":"0123456789ab","closed":0}');
   const records = encodeRecords([{
     value: new Uint8Array(0),
@@ -432,9 +432,9 @@ Deno.test("acknowledged appends are stored once and in order despite leader chan
   const disturb = async () => {
     for (const _ of range(2)) {
       await cluster.sleep(300);
-      const { id, replica } = [...world.nodes.values()].find(({ replica }) =>
-        replica.isLeader
-      ) ?? world.node("a");
+      const { id, replica } =
+        [...world.nodes.values()].find(({ replica }) => replica.isLeader) ??
+          world.node("a");
       if (replica.isLeader) {
         summarize(
           cluster.log(id).propose({

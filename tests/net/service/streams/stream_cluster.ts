@@ -7,7 +7,7 @@ import { createRandom } from "../../../../net/os/random.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { bindLogCalls } from "../../../../net/gateway/streams/log_calls.ts";
 import { LogStreamStore } from "../../../../net/gateway/streams/log_streams.ts";
-import { StreamCache } from "../../../../net/gateway/streams/stream_cache.ts";
+import { StateCache } from "../../../../net/service/streams/state_cache.ts";
 import { getCodec } from "../../../../net/gateway/grpc/codecs.ts";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { apiMethods } from "../../../../net/gateway/grpc/methods.ts";
@@ -44,7 +44,7 @@ export class StreamCluster {
     for (const id of NODES) {
       const service = this.#createService(id, options);
       const methods = apiMethods(service);
-      this.#nodes.set(id, { service, methods, cache: new StreamCache() });
+      this.#nodes.set(id, { service, methods, cache: new StateCache() });
     }
   }
 

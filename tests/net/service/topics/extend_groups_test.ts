@@ -41,17 +41,6 @@ testAgent(
   },
 );
 
-testAgent(
-  "growTopic() leaves the groups and the feature level of a pinned cluster as they are",
-  async (kafka, client) => {
-    await client.topics.create("orders", { partitionCount: 2 });
-    await subscribe(kafka, "billing", "orders");
-    await client.topics.grow("orders", 3);
-    assert.deepEqual(await fetchOffsets(kafka, "billing"), [0, -1, -1]);
-  },
-  { featureLevelPin: 14 },
-);
-
 Deno.test("topics grow warns of a group that it cannot extend, with a remedy that works", async () => {
   await using cluster = await TestCluster.start({
     kafkaAddress: KAFKA_LOOPBACK,

@@ -231,7 +231,7 @@ export type ProduceRequest = Message<"log.v1.ProduceRequest"> & {
   /**
    * Appends only if the log has this ID (proglog.v1.LogInfo.id). Otherwise the request
    * fails with NOT_FOUND: the log was deleted or renamed, and its name may now belong to
-   * another log. 0 means any log. A leader older than 0.3.0 ignores it.
+   * another log. 0 means any log.
    *
    * @generated from field: uint32 expect_log_id = 16;
    */
@@ -250,8 +250,8 @@ export type ProduceRequest = Message<"log.v1.ProduceRequest"> & {
 
   /**
    * Appends the records of another Kafka cluster in place of `records`. It requires
-   * `expect_next_offset`, the permissions to produce and to trim, and feature level 14.
-   * ProduceStream and agents older than 0.8.0 fail with INVALID_ARGUMENT.
+   * `expect_next_offset` and the permissions to produce and to trim. ProduceStream fails
+   * with INVALID_ARGUMENT.
    *
    * @generated from field: log.v1.KafkaImport kafka_import = 18;
    */
@@ -260,7 +260,7 @@ export type ProduceRequest = Message<"log.v1.ProduceRequest"> & {
   /**
    * Lets a producer fence a request that has no `producer_id`, and so stores no sequence.
    * The request fails with FENCED once this producer has started an epoch above
-   * `producer_epoch` in the log. A leader older than 0.9.0 ignores it.
+   * `producer_epoch` in the log.
    *
    * @generated from field: fixed64 fence_producer_id = 19;
    */
@@ -299,8 +299,7 @@ export type KafkaImport = Message<"log.v1.KafkaImport"> & {
   nextOffset: bigint;
 
   /**
-   * Whether the import is a conflict unless the log's retention is paused. Agents before
-   * 0.9.0 ignore it.
+   * Whether the import is a conflict unless the log's retention is paused.
    *
    * @generated from field: bool expect_pause = 3;
    */
@@ -407,7 +406,6 @@ export type ConsumeRequest = Message<"log.v1.ConsumeRequest"> & {
   /**
    * If set, the agent sends only the records with exactly this key; an empty key
    * selects the records without one. It requires ConsumeStream and `batch_bytes_max`.
-   * Agents before 0.3.0 ignore it, and never set `resume_offset`.
    *
    * @generated from oneof log.v1.ConsumeRequest.filter
    */
@@ -506,7 +504,7 @@ export type ConsumeResponse = Message<"log.v1.ConsumeResponse"> & {
 
   /**
    * The ID of the log, which no other log of the cluster ever has. Not set with `record`,
-   * for the log "default", or by agents before 0.3.0.
+   * or for the log "default".
    *
    * @generated from field: uint32 log_id = 15;
    */
@@ -535,7 +533,7 @@ export type ConsumeResponse = Message<"log.v1.ConsumeResponse"> & {
     /**
      * The number of offsets from `next_offset` on that an open Kafka transaction withholds.
      * It requires `batch_bytes_max`. A stream has it only with AT_END_STOP, in its first
-     * message. Agents before 0.7.0 never set it.
+     * message.
      *
      * @generated from field: uint64 withheld_count = 18;
      */
@@ -570,8 +568,7 @@ export const ConsumeResponseSchema: GenMessage<ConsumeResponse> = /*@__PURE__*/
  */
 export type GetRequest = Message<"log.v1.GetRequest"> & {
   /**
-   * Log name; empty means "default". The name of a topic selects all its partitions; agents
-   * before 0.6.0 search only partition 0.
+   * Log name; empty means "default". The name of a topic selects all its partitions.
    *
    * @generated from field: string log = 1;
    */
@@ -631,7 +628,6 @@ export type GetResponse = Message<"log.v1.GetResponse"> & {
   /**
    * Set if the lookup stopped at an open Kafka transaction, so that the key may have a newer
    * record. NOT_FOUND has it as metadata["withheld_count"] and ["withheld_end_offset"].
-   * Agents before 0.7.0 never set it.
    *
    * @generated from field: log.v1.Withheld withheld = 4;
    */
@@ -915,7 +911,7 @@ export const Log: GenService<{
   /**
    * Reads the newest record of a key in a compacted log. Fails with NOT_FOUND and
    * metadata["kind"] "unknown_key" if there is none, or if it is a tombstone. Needs
-   * "consume" on the log. Agents before 0.4.0 do not have this call.
+   * "consume" on the log.
    *
    * @generated from rpc log.v1.Log.Get
    */

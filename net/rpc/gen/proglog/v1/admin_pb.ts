@@ -126,22 +126,16 @@ export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
   retentionMs?: bigint | undefined;
 
   /**
-   * Absent before version 0.3.0.
-   *
    * @generated from field: proglog.v1.FeatureLevel feature_level = 16;
    */
   featureLevel?: FeatureLevel | undefined;
 
   /**
-   * Absent before version 0.4.0.
-   *
    * @generated from field: proglog.v1.StorageStatus storage = 17;
    */
   storage?: StorageStatus | undefined;
 
   /**
-   * Empty before version 0.6.0.
-   *
    * @generated from field: repeated proglog.v1.TableUsage tables = 18;
    */
   tables: TableUsage[];
@@ -154,8 +148,6 @@ export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
   oldestTransaction?: OpenTransaction | undefined;
 
   /**
-   * Empty before version 0.7.0.
-   *
    * @generated from field: repeated proglog.v1.EvictionBound eviction_bounds = 20;
    */
   evictionBounds: EvictionBound[];
@@ -174,14 +166,14 @@ export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
   pausedLogCount: number;
 
   /**
-   * The node's --record-bytes-max; 0 before version 0.7.0.
+   * The node's --record-bytes-max.
    *
    * @generated from field: uint32 record_bytes_max = 23;
    */
   recordBytesMax: number;
 
   /**
-   * Absent without a Kafka port, and before version 0.7.0.
+   * Absent without a Kafka port.
    *
    * @generated from field: proglog.v1.KafkaStatus kafka = 24;
    */
@@ -202,15 +194,12 @@ export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
   caEndsMs: bigint;
 
   /**
-   * Absent before version 0.7.0.
-   *
    * @generated from field: proglog.v1.MemoryBudget memory_budget = 27;
    */
   memoryBudget?: MemoryBudget | undefined;
 
   /**
-   * The 10 most pressing credentials that are about to expire, and the number of all. Empty
-   * before version 0.8.0.
+   * The 10 most pressing credentials that are about to expire, and the number of all.
    *
    * @generated from field: repeated proglog.v1.ExpiringCredential expiring_credentials = 28;
    */
@@ -229,14 +218,12 @@ export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
   peerCaFingerprint: string;
 
   /**
-   * Absent before version 0.9.0.
-   *
    * @generated from field: proglog.v1.EventLoopStatus event_loop = 31;
    */
   eventLoop?: EventLoopStatus | undefined;
 
   /**
-   * The node's clock, milliseconds since 1970; 0 before version 0.9.0.
+   * The node's clock, milliseconds since 1970.
    *
    * @generated from field: uint64 now_ms = 32;
    */
@@ -244,7 +231,7 @@ export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
 
   /**
    * The first 10 logs whose restore is incomplete, and the number of all. Only the leader
-   * reports them, and not before version 0.9.0.
+   * reports them.
    *
    * @generated from field: repeated string restoring_logs = 33;
    */
@@ -560,8 +547,8 @@ export const KafkaWaitSchema: GenMessage<KafkaWait> = /*@__PURE__*/
  */
 export type EvictionBound = Message<"proglog.v1.EvictionBound"> & {
   /**
-   * "producer_histories", "producer_requests", "producer_fences", "transaction_producers",
-   * "transaction_result_bytes" or, below feature level 11, "transactional_ids".
+   * "producer_histories", "producer_requests", "producer_fences", "transaction_producers"
+   * or "transaction_result_bytes".
    *
    * @generated from field: string name = 1;
    */
@@ -856,14 +843,14 @@ export type LogStatus = Message<"proglog.v1.LogStatus"> & {
   measures?: LogMeasures | undefined;
 
   /**
-   * Absent if there are none, and before version 0.6.0.
+   * Absent if there are none.
    *
    * @generated from field: proglog.v1.DiscardedEntries discarded = 15;
    */
   discarded?: DiscardedEntries | undefined;
 
   /**
-   * The long tasks that this node runs. Empty before version 0.7.0.
+   * The long tasks that this node runs.
    *
    * @generated from field: repeated proglog.v1.TaskPass passes = 16;
    */
@@ -1135,7 +1122,7 @@ export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
   blockedElection?: BlockedElection | undefined;
 
   /**
-   * Absent if no election was forced, after DismissLoss, and before version 0.7.0.
+   * Absent if no election was forced, and after DismissLoss.
    *
    * @generated from field: proglog.v1.PossibleLoss possible_loss = 13;
    */
@@ -1371,8 +1358,7 @@ export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
   beforeTimeMs?: bigint | undefined;
 
   /**
-   * Fails with NOT_FOUND unless the log has this ID. 0 accepts any. A leader older than
-   * 0.9.0 ignores it.
+   * Fails with NOT_FOUND unless the log has this ID. 0 accepts any.
    *
    * @generated from field: uint32 expect_log_id = 5;
    */

@@ -97,7 +97,7 @@ export type GroupInfo = Message<"proglog.v1.GroupInfo"> & {
   members: GroupMember[];
 
   /**
-   * The group protocol: "classic", "consumer" (KIP-848) or "share". Not set by agents before 0.7.0.
+   * The group protocol: "classic", "consumer" (KIP-848) or "share".
    *
    * @generated from field: string type = 11;
    */
@@ -112,7 +112,7 @@ export type GroupInfo = Message<"proglog.v1.GroupInfo"> & {
 
   /**
    * "Paused" if all queues of a share group in `topics` are paused, "PartlyPaused" if some
-   * are, and otherwise empty. Not set by agents before 0.9.0.
+   * are, and otherwise empty.
    *
    * @generated from field: string pause_state = 13;
    */
@@ -167,7 +167,7 @@ export type Lag = Message<"proglog.v1.Lag"> & {
 
   /**
    * Further records that an open transaction withholds from readers. Set only for
-   * groups, and not before version 0.9.0.
+   * groups.
    *
    * @generated from field: uint64 withheld_records = 6;
    */
@@ -175,7 +175,7 @@ export type Lag = Message<"proglog.v1.Lag"> & {
 
   /**
    * A lower bound on the age, which may be 0. Set only if `age_ms` is not exact, because
-   * a record is archived or its time is in the future, and not before version 0.9.0.
+   * a record is archived or its time is in the future.
    *
    * @generated from field: optional uint64 age_min_ms = 7;
    */
@@ -221,7 +221,7 @@ export type GroupTopic = Message<"proglog.v1.GroupTopic"> & {
 
   /**
    * The worst-case lag in those partitions: all their retained records. Not set if there
-   * are none, if they are unreadable, or by agents before 0.7.0.
+   * are none, or if they are unreadable.
    *
    * @generated from field: proglog.v1.Lag uncommitted_lag = 5;
    */
@@ -791,8 +791,7 @@ export type DeleteGroupsResponse = Message<"proglog.v1.DeleteGroupsResponse"> & 
 
   /**
    * The numbers of open and dead jobs in the queues of the deleted share groups. The first
-   * includes `waiting_count`, and is an upper bound in a compacted topic. Not set by agents
-   * before 0.9.0.
+   * includes `waiting_count`, and is an upper bound in a compacted topic.
    *
    * @generated from field: uint64 open_count = 6;
    */
@@ -901,7 +900,7 @@ export type ImportOffsetsRequest_Offset = Message<"proglog.v1.ImportOffsetsReque
 
   /**
    * The ID that the partition's log must have, or else the result has an error.
-   * 0 accepts any. A leader older than 0.9.0 ignores it.
+   * 0 accepts any.
    *
    * @generated from field: uint32 expect_log_id = 5;
    */
@@ -961,17 +960,15 @@ export type ImportOffsetsResponse_Result = Message<"proglog.v1.ImportOffsetsResp
 
   /**
    * For each offset of the request, whether it has moved, and so is unchanged: something
-   * else has committed or reset it or, below feature level 15, has used the group. An
-   * offset is also not raised if another one of its topic in the request has moved. Not set
-   * by agents before 0.9.0, which change no offset of a used group.
+   * else has committed or reset it. An offset is also not raised if another one of its topic
+   * in the request has moved.
    *
    * @generated from field: repeated bool is_moved = 4;
    */
   isMoved: boolean[];
 
   /**
-   * Whether an offset that has moved is lower than that of the request. Not set by agents
-   * before 0.9.0.
+   * Whether an offset that has moved is lower than that of the request.
    *
    * @generated from field: bool is_moved_behind = 5;
    */
@@ -980,7 +977,6 @@ export type ImportOffsetsResponse_Result = Message<"proglog.v1.ImportOffsetsResp
   /**
    * For each offset of the request, whether a member has passed it from a start of its
    * own choice: neither an import nor a reset has set the group's offset in that partition.
-   * Always false below feature level 15. Not set by agents before 0.9.0.
    *
    * @generated from field: repeated bool is_passed = 6;
    */

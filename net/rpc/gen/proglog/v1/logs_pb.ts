@@ -87,7 +87,7 @@ export type LogInfo = Message<"proglog.v1.LogInfo"> & {
 
   /**
    * The topic that the log is a partition of. This field and the next two are set only
-   * if that topic has several partitions, and not by agents before 0.6.0.
+   * if that topic has several partitions.
    *
    * @generated from field: optional string topic = 11;
    */
@@ -132,7 +132,7 @@ export type LogInfo = Message<"proglog.v1.LogInfo"> & {
   hiddenBytes?: bigint | undefined;
 
   /**
-   * Set, from 0.9.0 on, if the caller lacks "describe-configs". `settings` then has only
+   * Set if the caller lacks "describe-configs". `settings` then has only
    * the kind of the log, and says nothing about its retention.
    *
    * @generated from field: optional bool has_hidden_settings = 17;
@@ -172,7 +172,7 @@ export type LogSettings = Message<"proglog.v1.LogSettings"> & {
 
   /**
    * In a response, it is set only if the log may have gaps, from compaction or Kafka
-   * transactions. A leader older than 0.4.0 ignores it.
+   * transactions.
    *
    * @generated from field: proglog.v1.Compaction compaction = 4;
    */
@@ -281,14 +281,14 @@ export type ListLogsRequest = Message<"proglog.v1.ListLogsRequest"> & {
   /**
    * Whether to list a topic once, as its partition 0. The offsets and the size are then sums
    * over all partitions, and `appended_ms` is the latest. Partitions stay separate if the
-   * filters or the caller's permissions exclude the topic. Agents before 0.6.0 ignore it.
+   * filters or the caller's permissions exclude the topic.
    *
    * @generated from field: bool merge_partitions = 5;
    */
   mergePartitions: boolean;
 
   /**
-   * Text that the name must contain, ignoring case. Agents before 0.7.0 ignore it.
+   * Text that the name must contain, ignoring case.
    *
    * @generated from field: string contains = 6;
    */
@@ -439,8 +439,7 @@ export type DeleteLogRequest = Message<"proglog.v1.DeleteLogRequest"> & {
   dryRun: boolean;
 
   /**
-   * Fails with NOT_FOUND unless the log has this id. 0 means any log. A leader older
-   * than 0.3.0 ignores it.
+   * Fails with NOT_FOUND unless the log has this id. 0 means any log.
    *
    * @generated from field: uint32 expect_log_id = 3;
    */

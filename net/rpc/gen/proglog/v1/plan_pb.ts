@@ -98,7 +98,6 @@ export type Plan = Message<"proglog.v1.Plan"> & {
 
   /**
    * Whether a change of settings found all of them at the requested values already.
-   * Agents before 0.9.0 do not set it.
    *
    * @generated from field: bool is_unchanged = 13;
    */

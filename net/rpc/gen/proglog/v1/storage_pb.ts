@@ -854,7 +854,7 @@ export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
   error: string;
 
   /**
-   * Whether `error` is caused by the feature level.
+   * Always false.
    *
    * @generated from field: bool is_blocked_by_feature_level = 17;
    */
@@ -927,7 +927,7 @@ export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
   blockingTransaction: string;
 
   /**
-   * Whether the last erasure is complete on the node itself. False before version 0.7.0.
+   * Whether the last erasure is complete on the node itself.
    *
    * @generated from field: bool is_erased_locally = 27;
    */
@@ -971,7 +971,7 @@ export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
   isWaitingForBackup: boolean;
 
   /**
-   * Why a follower's test of the archive fails; else empty. Empty before version 0.9.0.
+   * Why a follower's test of the archive fails; else empty.
    *
    * @generated from field: string access_error = 33;
    */
@@ -979,7 +979,7 @@ export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
 
   /**
    * How far a leader's clock was behind before a correction within the last day. Records
-   * from that period look older by as much. 0 before version 0.9.0.
+   * from that period look older by as much.
    *
    * @generated from field: uint64 corrected_clock_ms = 34;
    */
@@ -1077,7 +1077,7 @@ export type BackupStatus = Message<"proglog.v1.BackupStatus"> & {
 
   /**
    * The last 100 periods that can be restored before `restorable_from_ms`, oldest first. A
-   * gap follows each one. Empty before version 0.9.0.
+   * gap follows each one.
    *
    * @generated from field: repeated proglog.v1.RestorablePeriod earlier_periods = 12;
    */
@@ -1107,8 +1107,7 @@ export const Storage: GenService<{
     output: typeof EnableArchiveResponseSchema;
   },
   /**
-   * Runs the checks of EnableArchive without enabling the archive. It is a call of its own,
-   * because agents before 0.6.0 would ignore a `dry_run` field.
+   * Runs the checks of EnableArchive without enabling the archive.
    *
    * @generated from rpc proglog.v1.Storage.CheckArchive
    */
@@ -1162,7 +1161,7 @@ export const Storage: GenService<{
   },
   /**
    * Continues under a new prefix if another cluster may own the current one, and otherwise
-   * changes nothing. The packs are copied in the background. It needs feature level 6.
+   * changes nothing. The packs are copied in the background.
    *
    * @generated from rpc proglog.v1.Storage.ForkArchive
    */
@@ -1195,8 +1194,7 @@ export const Storage: GenService<{
   },
   /**
    * Gives up the records of missing or damaged packs that no node can read. The packs then
-   * no longer block restores, erasure or compaction; reading those records still fails. It
-   * needs feature level 6.
+   * no longer block restores, erasure or compaction; reading those records still fails.
    *
    * @generated from rpc proglog.v1.Storage.AcceptLoss
    */

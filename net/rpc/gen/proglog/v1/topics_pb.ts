@@ -83,7 +83,7 @@ export type TopicInfo = Message<"proglog.v1.TopicInfo"> & {
   plan?: Plan | undefined;
 
   /**
-   * Whether the totals are set. Agents before 0.6.0 do not set them.
+   * Whether the totals are set.
    *
    * @generated from field: bool has_totals = 10;
    */
@@ -98,7 +98,7 @@ export type TopicInfo = Message<"proglog.v1.TopicInfo"> & {
 
   /**
    * Approximate size of the topic's results, waiting jobs, job IDs, idempotency keys and
-   * schedules, which size_bytes omits. Only List and Describe set it, from 0.9.0 on.
+   * schedules, which size_bytes omits. Only List and Describe set it.
    *
    * @generated from field: uint64 hidden_bytes = 12;
    */
@@ -106,7 +106,7 @@ export type TopicInfo = Message<"proglog.v1.TopicInfo"> & {
 
   /**
    * Whether compaction, transactions or a copy may have left offsets without a record.
-   * Only List and Describe set it, from 0.9.0 on.
+   * Only List and Describe set it.
    *
    * @generated from field: bool may_have_gaps = 13;
    */
@@ -114,7 +114,7 @@ export type TopicInfo = Message<"proglog.v1.TopicInfo"> & {
 
   /**
    * Describes the groups and queues that could not be extended to the new partitions, with
-   * a remedy. Only Grow sets it, from 0.9.0 on.
+   * a remedy. Only Grow sets it.
    *
    * @generated from field: repeated string warnings = 14;
    */

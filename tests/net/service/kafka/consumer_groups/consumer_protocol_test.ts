@@ -31,7 +31,6 @@ class World {
   readonly storeSizes: number[] = [];
   /** A lossy disk acknowledges a store whose entry is later lost to damage. */
   disk: "working" | "full" | "hung" | "lossy" = "working";
-  allowsSharedLists = false;
   readonly warnings: string[] = [];
   coordinator!: Coordinator;
   #stored;
@@ -58,7 +57,6 @@ class World {
           this.#save(encodeGeneration({ group: GROUP, ...change })),
       },
       findTopic: (name) => this.topics.get(name),
-      allowsSharedLists: () => this.allowsSharedLists,
       warn: (message) => this.warnings.push(message),
       clock: this.time,
       scheduler: this.time,
@@ -282,10 +280,10 @@ test(
     await world.time.run(44_000);
     assert.equal(world.description.state, "Stable");
     await world.time.run(1_100);
-    assert.deepEqual([world.description.state, world.coordinator.groupIds()], [
-      "Empty",
-      [],
-    ]);
+    assert.deepEqual(
+      [world.description.state, world.coordinator.groupIds()],
+      ["Empty", []],
+    );
   },
 );
 
@@ -638,7 +636,6 @@ function countPartitions(members: Member[]): number {
 const range = (length: number) => Array.from({ length }, (_, index) => index);
 
 test("stores the matches of a pattern once, through failovers and departures", async (world) => {
-  world.allowsSharedLists = true;
   const matches = { topics: createTopics(world, 100) };
   const members = createPatternMembers(world, matches, range(20));
   await world.settle(...members);
@@ -662,30 +659,16 @@ test("stores the matches of a pattern once, through failovers and departures", a
   }
 });
 
-test("keeps the members whose matches outgrow a group below feature level 14", async (world) => {
-  const matches = { topics: createTopics(world, 150) };
-  const members = createPatternMembers(world, matches, range(20));
+test("applies a revoked permission to a group whose matches have outgrown it", async (world) => {
+  const matches = { topics: createTopics(world, 500) };
+  const members = createPatternMembers(world, matches, range(4));
   await world.settle(...members);
-  matches.topics = createTopics(world, 900);
+  matches.topics = createTopics(world, 5_000);
   await world.settle(...members);
-  assert.equal(countPartitions(members), 150);
-  assert.match(
-    world.warnings.join("\n"),
-    /^a consumer group .* feature-level raise.*$/,
-  );
-  // Version 0.7.0 reads the topics of each member from its own subscription.
-  for (const { metadata } of world.description.members) {
-    assert(decodeSubscription(metadata).topics.length >= 150);
-  }
-  // A revoked permission applies even at the limit.
+  assert.equal(countPartitions(members), 500);
   matches.topics = matches.topics.slice(1);
   await world.settle(...members);
-  assert.equal(countPartitions(members), 149);
-
-  world.allowsSharedLists = true;
-  await world.settle(...members);
-  await world.settle(...members);
-  assert.equal(countPartitions(members), 899);
+  assert.equal(countPartitions(members), 499);
 });
 
 for (
@@ -695,7 +678,6 @@ for (
   ] as const
 ) {
   test(`keeps rebalancing a group whose new ${growth} cannot be stored`, async (world) => {
-    world.allowsSharedLists = true;
     const matches = { topics: createTopics(world, 500) };
     const members = createPatternMembers(world, matches, range(4));
     await world.settle(...members);
@@ -725,7 +707,6 @@ test(
 );
 
 test("recovers from the loss of the patch that names a new holder of the matches", async (world) => {
-  world.allowsSharedLists = true;
   const matches = { topics: createTopics(world, 3) };
   const members = createPatternMembers(world, matches, range(3));
   await world.settle(...members);

@@ -3,6 +3,7 @@
  * consumer groups section, on a replica that applies commands in memory.
  */
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
 import { encodeGroupCommand } from "../../../../../core/cluster/groups/consumer_group_codec.ts";
 import type { Generation } from "../../../../../core/cluster/groups/consumer_group_types.ts";
 import { encodeLogCommand } from "../../../../../core/cluster/logs/log_commands.ts";
@@ -28,8 +29,10 @@ import { expireGroups } from "../../../../../net/service/kafka/consumer_groups/d
 import { toCursorName } from "../../../../../net/group_cursor_names.ts";
 import { saveGeneration } from "../../../../../net/service/kafka/consumer_groups/group_store.ts";
 import { committedEntry } from "../../../../support/committed_entry.ts";
-import { fakeGroup } from "../../../../support/fake_cluster.ts";
-import { createRaiseLevelCommand } from "../../../../../core/cluster/features/feature_state.ts";
+import {
+  createCurrentSections,
+  fakeGroup,
+} from "../../../../support/fake_cluster.ts";
 import { ManualScheduler } from "../../../../support/manual_scheduler.ts";
 import { isReadable } from "../../../../support/readable_state.ts";
 import {
@@ -47,7 +50,7 @@ const NO_MEMBER = { generationId: -1, memberId: "", instanceId: undefined };
 
 /** A leader whose replica records each command and applies it at once. */
 class Leader {
-  readonly sections = new Sections({});
+  readonly sections = createCurrentSections();
   readonly commands: Command[] = [];
   nowMs = 100 * DAY_MS;
   /** A jump of the wall clock, which the expiry clock ignores. */
@@ -55,10 +58,6 @@ class Leader {
   readonly replica = {
     ...fakeGroup(),
     ...this.sections,
-    featureGate: {
-      ...fakeGroup().featureGate,
-      require: () => Promise.resolve(),
-    },
     execute: (command: Command) => Promise.resolve(this.apply(command)),
     expiryClock: { nowMs: () => this.nowMs },
   };
@@ -157,17 +156,21 @@ Deno.test("fetchOffsets() fails on a follower and on a node that skips commands"
 Deno.test("commitOffsets() does not propose a commit of an earlier term", async () => {
   const leader = new Leader();
   const proposing = Promise.withResolvers<void>();
-  const raised = Promise.withResolvers<void>();
-  leader.replica.featureGate.require = () => {
+  const released = Promise.withResolvers<void>();
+  leader.replica.execute = async (command) => {
     proposing.resolve();
-    return raised.promise;
+    await released.promise;
+    return leader.apply(command);
   };
-  const commit = leader.commit("g", 1);
+  const first = leader.commit("g", 1);
   await proposing.promise;
+  const queued = leader.commit("g", 2);
+  await setImmediate();
   leader.group.leaderTerm.close();
-  raised.resolve();
-  await assert.rejects(commit, { code: "not_leader" });
-  assert.deepEqual(leader.commands, []);
+  released.resolve();
+  await assert.rejects(queued, { code: "not_leader" });
+  await first;
+  assert.deepEqual([leader.commands.length, leader.offsetOf("g")], [1, 1]);
 });
 
 Deno.test("expireGroups() by default keeps a group until retention has passed all its offsets, or their topics are gone", async () => {
@@ -219,22 +222,19 @@ Deno.test("expireGroups() deletes only groups that were empty and idle for the c
   assert.deepEqual(names, ["kafka/repeating"]);
 });
 
-for (const level of [14, 15]) {
-  Deno.test(`expireGroups() ${level < 15 ? "trusts" : "corrects"} the time of a commit under a clock that was behind at level ${level}`, async () => {
-    const leader = new Leader();
-    leader.group.groupExpiryMs = 7 * DAY_MS;
-    leader.apply(createRaiseLevelCommand({ level, version: "0.9.0" }));
-    leader.nowMs -= 3 * DAY_MS;
-    const backward = [{ sizeMs: 3 * DAY_MS, elapsedMs: 0 }];
-    const state = { wallMs: leader.nowMs, forward: [], backward };
-    leader.apply(encodeStorageCommand({ kind: "clock", state }));
-    await leader.commit("g", 1);
-    leader.nowMs += (3 + 6) * DAY_MS;
-    assert.deepEqual(await expireGroups(leader.group), level < 15 ? ["g"] : []);
-    leader.nowMs += 2 * DAY_MS;
-    assert.deepEqual(await expireGroups(leader.group), level < 15 ? [] : ["g"]);
-  });
-}
+Deno.test("expireGroups() corrects the time of a commit under a clock that was behind", async () => {
+  const leader = new Leader();
+  leader.group.groupExpiryMs = 7 * DAY_MS;
+  leader.nowMs -= 3 * DAY_MS;
+  const backward = [{ sizeMs: 3 * DAY_MS, elapsedMs: 0 }];
+  const state = { wallMs: leader.nowMs, forward: [], backward };
+  leader.apply(encodeStorageCommand({ kind: "clock", state }));
+  await leader.commit("g", 1);
+  leader.nowMs += (3 + 6) * DAY_MS;
+  assert.deepEqual(await expireGroups(leader.group), []);
+  leader.nowMs += 2 * DAY_MS;
+  assert.deepEqual(await expireGroups(leader.group), ["g"]);
+});
 
 /** Applies the command that imports an offset. */
 function applyImport(leader: Leader, id: string, offset: number): void {
@@ -303,16 +303,14 @@ Deno.test("A restored backup has the groups and offsets of its logs, without mem
   restore({ kind: "end", backup: "b" });
   assert.deepEqual(await expireGroups(target.group), []);
   const [group, ...others] = target.sections.consumerGroups.values();
-  assert.deepEqual([group?.id, group?.owner, group?.offsets.size, others], [
-    "kept",
-    "root",
-    1,
-    [],
-  ]);
-  assert.deepEqual([group?.generation?.id, group?.generation?.members], [
-    3,
-    [],
-  ]);
+  assert.deepEqual(
+    [group?.id, group?.owner, group?.offsets.size, others],
+    ["kept", "root", 1, []],
+  );
+  assert.deepEqual(
+    [group?.generation?.id, group?.generation?.members],
+    [3, []],
+  );
   assert.equal(target.offsetOf("kept"), -2);
   target.nowMs += 8 * DAY_MS;
   assert.deepEqual(await expireGroups(target.group), ["kept"]);
@@ -345,10 +343,10 @@ Deno.test("ConsumerGroups rejects a generation made of the parts of two", async 
   const [first, , , last] = leader.commands;
   assert.ok(first && last);
   const replica = new Leader();
-  assert.deepEqual([replica.apply(first).ok, replica.apply(last).ok], [
-    true,
-    false,
-  ]);
+  assert.deepEqual(
+    [replica.apply(first).ok, replica.apply(last).ok],
+    [true, false],
+  );
   assert.equal(replica.sections.consumerGroups.size, 0);
 });
 

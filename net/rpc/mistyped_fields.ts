@@ -1,7 +1,7 @@
 /**
  * Hides `Record.flags`, `Record.pre_epoch_ms` and `Header.is_null` from the generated
- * decoder if they are not varints, because it does not check wire types. In earlier
- * versions, those were unknown fields that producers could store with any wire type.
+ * decoder if they are not varints, because it does not check wire types. A stored
+ * record may predate these fields, and use their numbers with any wire type.
  */
 import { HEADER_TAG } from "../../core/log/record/record.ts";
 import {
@@ -38,7 +38,7 @@ const RESPONSES: Readonly<Record<string, Layout>> = {
 const UNUSED_FIELD = 9;
 
 /** Returns a response in which such fields are renumbered. It copies only if needed. */
-export function hideLegacyFlags(
+export function hideMistypedFields(
   message: Uint8Array,
   typeName: string,
 ): Uint8Array {

@@ -31,6 +31,7 @@ export type ErrorKind =
   | "certificate_host"
   | "client_certificate"
   | "client_closed"
+  | "client_too_old"
   | "cluster_replaced"
   | "command_overdue"
   | "config"

@@ -96,6 +96,8 @@ export type LossDecision =
   | { readonly tolerated: string }
   /** The correction of another section includes this one. */
   | { readonly handledBy: SectionTag }
+  /** The corrector itself restores the section, in this way. */
+  | { readonly corrected: string }
   /** Infers the lost effects from the entries that follow. */
   | { readonly infer: (loss: Loss) => Inference }
   /** Changes the replayed state in place of the lost entries. */

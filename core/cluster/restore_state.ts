@@ -26,12 +26,10 @@ import type { LogIndex } from "../ids.ts";
 import { RESTORED_STATE_BYTES_MAX } from "../limits.ts";
 import { createRejection, type Rejection } from "./logs/log_changes.ts";
 import type {
-  Command,
   CommandResult,
   CommittedEntry,
   TableSection,
 } from "./replicated_state.ts";
-import { RESTORE } from "./section_tags.ts";
 
 /** A command for the restore section. */
 export type RestoreCommand = ValueOf<typeof COMMAND>;
@@ -71,8 +69,6 @@ export interface RestoreTarget {
  * uploaded during "loading", and its records are appended during "open".
  */
 const PHASES = ["none", "loading", "open", "ended"] as const;
-/** Size of the parts that the leader adds. A command holds one with its other fields. */
-const PART_BYTES = 48 * 1024;
 
 /** The progress of a restore in a Raft group. */
 export class RestoreState implements TableSection {
@@ -203,23 +199,16 @@ export class RestoreState implements TableSection {
   }
 
   /**
-   * The bytes that `attach` has stored. They are empty in the state of a
-   * cluster.
+   * The attachment of a backup file (core/migration/backup_attachment.ts), which takes
+   * the place of the parts of an ended restore. It is empty in the state of a cluster.
    */
   get attachment(): Uint8Array {
     return concatBytes(this.#phase === "ended" ? this.#parts : []);
   }
 
-  /**
-   * Stores opaque bytes in the state of a backup (backup_state.ts). They take
-   * the place of the parts of an ended restore, which every version preserves
-   * and none installs.
-   */
-  attach(bytes: Uint8Array): void {
-    if (this.#phase !== "ended") this.#backupId = "";
-    this.#phase = "ended";
-    this.#parts = [bytes];
-    this.#loadedBytes = bytes.length;
+  /** Removes the attachment from the state of a backup file. */
+  removeAttachment(): void {
+    if (this.#phase === "ended") this.#clearParts();
   }
 
   /**
@@ -258,24 +247,6 @@ export class RestoreState implements TableSection {
 /** Encodes a restore command. */
 export function encodeRestoreCommand(command: RestoreCommand): Uint8Array {
   return encode(COMMAND, command);
-}
-
-/** Yields the commands that add `bytes` to the state that was uploaded so far. */
-export function* createPartCommands(
-  bytes: Uint8Array,
-  { backup, position }: { readonly backup: string; readonly position: number },
-): Generator<Command> {
-  for (let start = 0; start < bytes.length; start += PART_BYTES) {
-    yield {
-      section: RESTORE,
-      bytes: encodeRestoreCommand({
-        kind: "part",
-        backup,
-        position: position + start,
-        bytes: bytes.subarray(start, start + PART_BYTES),
-      }),
-    };
-  }
 }
 
 /**

@@ -6,13 +6,8 @@
  * ```
  * Numbers are big-endian, and the layout is permanent.
  */
-import {
-  collectChunks,
-  concatInSteps,
-  sumLengths,
-  writeBytes,
-} from "../bytes/byte_steps.ts";
-import { allocateWindow, byteWindow } from "../bytes/bytes.ts";
+import { collectChunks, sumLengths, writeBytes } from "../bytes/byte_steps.ts";
+import { allocateWindow, byteWindow, concatBytes } from "../bytes/bytes.ts";
 import { ProglogError } from "../errors.ts";
 import { finishSteps, type Steps } from "../timing/steps.ts";
 import type { Section, SectionTag } from "./replicated_state.ts";
@@ -53,15 +48,8 @@ export function splitSections(
 
 /** Encodes a state from its sections, which may be in any order. */
 export function joinSections(sections: Iterable<EncodedSection>): Uint8Array {
-  return finishSteps(joinSectionsInSteps(sections));
-}
-
-/** Performs `joinSections` in steps. */
-export function joinSectionsInSteps(
-  sections: Iterable<EncodedSection>,
-): Steps<Uint8Array> {
   const ordered = [...sections].sort(([left], [right]) => left - right);
-  return concatInSteps(
+  return concatBytes(
     ordered.flatMap(([tag, bytes]) => frameSection(tag, [bytes])),
   );
 }
@@ -96,14 +84,9 @@ export function* readSection(
   else section.reset(bytes);
 }
 
-/** Encodes the content of a section. */
-export function* encodeSection(section: Section): Steps<Uint8Array> {
-  return yield* concatInSteps(yield* writeSection(section));
-}
-
-/** Performs `encodeSection` without yielding. */
+/** Encodes the content of a section without yielding. */
 export function toSectionBytes(section: Section): Uint8Array {
-  return finishSteps(encodeSection(section));
+  return concatBytes(finishSteps(writeSection(section)));
 }
 
 /** Performs `readSection` without yielding. */

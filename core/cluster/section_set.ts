@@ -1,7 +1,8 @@
 /** Names the built-in sections, for code that `Sections` itself depends on. */
+import type { IdempotencyKeyTable } from "../migration/idempotency_key_table.ts";
+import type { Rules } from "../migration/rules.ts";
 import type { AccessState } from "./access/access_state.ts";
 import type { AtomicWrites } from "./atomic_writes/atomic_writes.ts";
-import type { IdempotencyKeys } from "./atomic_writes/idempotency_keys.ts";
 import type { Cursors } from "./cursors/cursors.ts";
 import type { FeatureState } from "./features/feature_state.ts";
 import type { ConsumerGroups } from "./groups/consumer_groups.ts";
@@ -17,6 +18,8 @@ import type { Transactions } from "./transactions/transactions.ts";
 
 /** The built-in sections of one replicated state. */
 export interface SectionSet {
+  /** The rules by which the next entry is applied. */
+  readonly rules: Rules;
   readonly producers: ProducerTable;
   readonly logs: Logs;
   readonly cursors: Cursors;
@@ -28,7 +31,7 @@ export interface SectionSet {
   readonly consumerGroups: ConsumerGroups;
   readonly transactions: Transactions;
   readonly atomicWrites: AtomicWrites;
-  readonly idempotencyKeys: IdempotencyKeys;
+  readonly idempotencyKeys: IdempotencyKeyTable;
   readonly access: AccessState;
   readonly streamBases: StreamBases;
   readonly namedSettings: NamedSettings;

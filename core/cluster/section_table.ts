@@ -6,7 +6,6 @@ import { EMPTY_BYTES } from "../bytes/bytes.ts";
 import type { LogId } from "../ids.ts";
 import { AccessState } from "./access/access_state.ts";
 import { Logouts } from "./access/logouts.ts";
-import { FEATURES } from "./features/feature_levels.ts";
 import type { SectionDefinition } from "./life_cycle.ts";
 import { findDeletedOrRenamedLog } from "./logs/log_commands.ts";
 import { CursorInference } from "./lost_effects/cursor_inference.ts";
@@ -21,7 +20,7 @@ const FROZEN = { frozen: "a command depends on the earlier ones" };
 
 /** The built-in sections. */
 export const SECTIONS: readonly SectionDefinition[] = [
-  // First, because the hooks of other sections read the level.
+  // First, because the hooks of other sections read the rules of the level.
   {
     tag: tags.FEATURE_LEVEL,
     state: ({ features }) => features,
@@ -36,7 +35,7 @@ export const SECTIONS: readonly SectionDefinition[] = [
       execute: ({ features }, { bytes }, entry) =>
         features.execute(bytes, entry),
     },
-    loss: { tolerated: "the leader raises the level again" },
+    loss: { corrected: "the base takes the level that this node had applied" },
   },
   {
     tag: tags.ACCESS,
@@ -100,13 +99,11 @@ export const SECTIONS: readonly SectionDefinition[] = [
     loss: {
       tolerated: "a log that no stored topic lists is a topic of its own",
     },
-    afterCommand({ topics, features }, { command, result, entry }) {
+    afterCommand({ topics, rules }, { command, result, entry }) {
       const id = result.ok ? findDeletedOrRenamedLog(command) : undefined;
       if (id === undefined) return;
       topics.logReleased(id);
-      // Below this level, the section must stay empty for older versions.
-      if (features.level < FEATURES.topics.level) return;
-      topics.recordDeletion(entry.appendTimeMs);
+      if (rules.recordsDeletions) topics.recordDeletion(entry.appendTimeMs);
     },
   },
   // Before the cursors, because a backup selects groups by their offsets.
@@ -155,7 +152,7 @@ export const SECTIONS: readonly SectionDefinition[] = [
     state: ({ queues }) => queues.pauses,
     deletion: { handledBy: tags.QUEUES },
     backup: { handledBy: tags.QUEUES },
-    // A client that does not know the section has copied it unchanged.
+    // A stored backup may have rows for queues that it omits.
     restore: {
       isReplaced: true,
       finish: ({ queues }) => queues.pauses.removeOrphaned(),
@@ -178,7 +175,7 @@ export const SECTIONS: readonly SectionDefinition[] = [
     state: ({ namedSettings }) => namedSettings,
     deletion: ({ namedSettings }) => namedSettings.removeOrphaned(),
     backup: ({ namedSettings }) => namedSettings.removeOrphaned(),
-    // A client that does not know the section has copied it unchanged.
+    // A stored backup may have rows for cursors that it omits.
     restore: {
       isReplaced: true,
       finish: ({ namedSettings }) => namedSettings.removeOrphaned(),
@@ -291,8 +288,8 @@ export const SECTIONS: readonly SectionDefinition[] = [
     backup: ({ storage }) => storage.reset(EMPTY_BYTES),
     restore: {
       isReplaced: false,
-      finish({ storage, features }, { index }) {
-        if (features.level >= FEATURES.packs.level) storage.markReset(index);
+      finish({ storage, rules }, { index }) {
+        if (rules.marksRestores) storage.markReset(index);
       },
     },
     damage: {
@@ -305,8 +302,7 @@ export const SECTIONS: readonly SectionDefinition[] = [
     state: ({ restored }) => restored,
     deletion: { unaffected: "it refers to no log" },
     backup: {
-      unaffected:
-        "it carries the attachment of a backup, and is never installed",
+      unaffected: "a restore reads only its highest epoch",
     },
     restore: { isReplaced: false },
     damage: FROZEN,

@@ -7,7 +7,8 @@ import { isDialable } from "../address.ts";
 import type { NodeId } from "../raft/configuration.ts";
 import type { MemberStatus, MemberView } from "../swim/serf/events.ts";
 import type { Tags } from "../swim/wire/tags.ts";
-import { FEATURES, parseLevel } from "../cluster/features/feature_levels.ts";
+import { parseLevel } from "../cluster/features/feature_levels.ts";
+import { inferUnannouncedLevel } from "../migration/levels.ts";
 
 /** Gossip tag with the address at which the node serves clients and peers. */
 export const TAG_RPC_ADDRESS = "rpc_addr";
@@ -21,12 +22,9 @@ export const TAG_KAFKA_OFFLOAD = "kafka_offload";
 export const TAG_NODE_ID = "node_id";
 /** Gossip tag with the ID of the node's cluster. */
 export const TAG_CLUSTER_ID = "cluster_id";
-/** Gossip tag with the program version. Version 0.1.0 may not set it. */
+/** Gossip tag with the program version. */
 export const TAG_VERSION = "version";
-/**
- * Gossip tag with the highest feature level that the node supports, since
- * version 0.3.0.
- */
+/** Gossip tag with the highest feature level that the node supports. */
 export const TAG_FEATURE_LEVEL = "feature_level";
 /** Gossip tag with the node's --feature-level-pin, if it has that flag. */
 export const TAG_FEATURE_LEVEL_PIN = "feature_level_pin";
@@ -55,10 +53,8 @@ export interface NodeView {
 
 /** Returns the highest feature level that a node with these tags supports. */
 export function parseSupportedLevel(tags: Tags): number {
-  const level = parseLevel(tags[TAG_FEATURE_LEVEL]);
-  if (level !== undefined) return level;
-  // Version 0.2.0 announces only its version, and 0.1.0 announces neither tag.
-  return (TAG_VERSION in tags ? FEATURES.queues : FEATURES.logs).level;
+  return parseLevel(tags[TAG_FEATURE_LEVEL]) ??
+    inferUnannouncedLevel(tags[TAG_VERSION]);
 }
 
 /** Returns the gossip tags that identify a node. */

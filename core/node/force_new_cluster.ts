@@ -4,13 +4,11 @@
  * are backed up first, and the operation can be rerun after a failure at any
  * step.
  */
-import { FEATURES } from "../cluster/features/feature_levels.ts";
 import { createRaiseLevelCommand } from "../cluster/features/feature_state.ts";
 import {
   generateClusterId,
   type NodeIdentity,
 } from "../cluster/node_identity.ts";
-import { canRequestFence } from "../cluster/transactions/fence_label.ts";
 import { makeDirectoryDurably } from "../disk/directories.ts";
 import { ProglogError } from "../errors.ts";
 import { logIndex, term } from "../ids.ts";
@@ -43,8 +41,8 @@ export interface ForceNewClusterResult extends NodeIdentity {
 }
 
 /**
- * Makes the surviving node the only voter of a new cluster. Throws `locked` if
- * an agent is running.
+ * Makes the surviving node the only voter of a new cluster, at the current feature
+ * level. Throws `locked` if an agent is running, and like `throwIfSurvivorPinned`.
  */
 export async function forceNewCluster(
   env: ReplicaEnvironment,
@@ -52,6 +50,7 @@ export async function forceNewCluster(
 ): Promise<ForceNewClusterResult> {
   const { disk, random, clock } = env;
   const { directory } = survivor;
+  throwIfSurvivorPinned(survivor);
   const nodeFile = await NodeFile.open({ disk, directory, random });
   try {
     const nowMs = clock.wallMs();
@@ -64,6 +63,19 @@ export async function forceNewCluster(
   } finally {
     nodeFile.close();
   }
+}
+
+/** Throws `invalid_argument` if a pin forbids the level to which a recovery raises a node. */
+export function throwIfSurvivorPinned(
+  { directory, sections: { features } }: Survivor,
+): void {
+  const { pin = Infinity, isCurrent, supportedLevel } = features;
+  if (isCurrent || pin >= supportedLevel) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot recover from ${directory}: the feature level is pinned at ${pin}, and this release needs level ${supportedLevel}. The data is unchanged. Run \`proglog repair recover\` of the release that the cluster ran`,
+    { details: { kind: "feature_pinned", pin } },
+  );
 }
 
 async function backUpMetadataFiles(
@@ -91,7 +103,7 @@ async function backUpMetadataFiles(
 /**
  * Appends a configuration entry with this node as the only voter. Like any Raft
  * membership change, it takes effect as soon as it is in the log. Further entries
- * fence the transactional IDs.
+ * raise the feature level if it is lower, and fence the transactional IDs.
  */
 async function becomeOnlyMember(
   env: ReplicaEnvironment,
@@ -119,13 +131,9 @@ async function becomeOnlyMember(
       appendTimeMs: 0,
       meta,
     });
-    if (!canRequestFence(sections.logs)) {
-      // From this level on, the label limits do not apply to the fence.
-      appendCommands(
-        log,
-        [createRaiseLevelCommand(FEATURES.recoveryGuards)],
-        0,
-      );
+    const { isCurrent, supported } = sections.features;
+    if (!isCurrent) {
+      appendCommands(log, [createRaiseLevelCommand(supported)], 0);
     }
     appendFenceRequest(log, {
       appendTimeMs: 0,

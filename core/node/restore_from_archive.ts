@@ -23,8 +23,11 @@ import {
   generateNodeId,
   type NodeIdentity,
 } from "../cluster/node_identity.ts";
-import { FEATURES } from "../cluster/features/feature_levels.ts";
-import { createRaiseLevelCommand } from "../cluster/features/feature_state.ts";
+import { CURRENT_LEVEL } from "../cluster/features/feature_levels.ts";
+import {
+  createPinCommand,
+  createRaiseLevelCommand,
+} from "../cluster/features/feature_state.ts";
 import type { LogState } from "../cluster/logs/logs.ts";
 import { splitSections } from "../cluster/section_codec.ts";
 import {
@@ -32,13 +35,9 @@ import {
   type RetentionRisk,
 } from "../cluster/retention/retention_forecast.ts";
 import { createPauseCommand } from "../cluster/logs/pause_command.ts";
-import { getClusterPause, UNCHECKED } from "../cluster/logs/retention_pause.ts";
+import { UNCHECKED } from "../cluster/logs/retention_pause.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { encodeStorageCommand } from "../cluster/storage/storage_state.ts";
-import {
-  createFenceRequest,
-  readFence,
-} from "../cluster/transactions/fence_label.ts";
 import {
   makeDirectoryDurably,
   readWholeFile,
@@ -190,12 +189,7 @@ class ArchiveRestore implements RestoreSink {
       await this.#closeLog();
     }
     const { manifest, lastIndex, timeMs } = read;
-    let committed = await this.#commit(end, manifest?.manifest);
-    if (!hasGuards(committed.sections)) {
-      end = await this.#repeatGuards(timeMs);
-      committed = await this.#commit(end, manifest?.manifest);
-    }
-    const { sections, risks } = committed;
+    const { sections, risks } = await this.#commit(end, manifest?.manifest);
     const packs = await this.#writeManifest(end, {
       stored: manifest,
       sections,
@@ -258,7 +252,8 @@ class ArchiveRestore implements RestoreSink {
 
   /**
    * Appends entries in a new term that make this node the only member, point the
-   * cluster to its archive, and pause retention.
+   * cluster to its archive, and pause retention. Like any new cluster, it starts at the
+   * current feature level and without a pin.
    */
   #appendTakeover(log: Log, appendTimeMs: number): void {
     const { address } = this.#options;
@@ -266,12 +261,11 @@ class ArchiveRestore implements RestoreSink {
     const member = { id, name: PLACEHOLDER_NAME, address: "" };
     const configuration = makeConfiguration([{ ...member, role: "voter" }]);
     const commands = [
+      createRaiseLevelCommand(this.#replica.supported ?? CURRENT_LEVEL),
+      createPinCommand(undefined),
       encodeStorageCommand({ kind: "relocate", address }),
       createPauseCommand("all", UNCHECKED),
     ];
-    if (this.#packs.hasDamage) {
-      commands.push(createRaiseLevelCommand(FEATURES.lostPacks));
-    }
     log.append({
       index: logIndex(log.lastIndex + 1),
       term: term(log.lastTerm + 1),
@@ -280,24 +274,6 @@ class ArchiveRestore implements RestoreSink {
       meta: encodeConfiguration(configuration),
     });
     appendCommands(log, commands, appendTimeMs);
-  }
-
-  /**
-   * Repeats the pause and the fence request at the feature level from which the label
-   * limits do not apply to them. Resolves to the new end of the log.
-   */
-  async #repeatGuards(appendTimeMs: number): Promise<LogPoint> {
-    const log = await this.#openLog();
-    try {
-      appendCommands(log, [
-        createRaiseLevelCommand(FEATURES.recoveryGuards),
-        createPauseCommand("all", UNCHECKED),
-        createFenceRequest(),
-      ], appendTimeMs);
-      return log.endPoint;
-    } finally {
-      await this.#closeLog();
-    }
   }
 
   /**
@@ -366,11 +342,6 @@ class ArchiveRestore implements RestoreSink {
   #path(name: string): string {
     return `${this.#options.directory}/${name}`;
   }
-}
-
-/** Reports whether a restored state has the pause of retention and the fence request. */
-function hasGuards({ logs }: Sections): boolean {
-  return getClusterPause(logs) !== undefined && readFence(logs) === "requested";
 }
 
 async function createEmptyManifest(name: string): Promise<EncodedManifest> {

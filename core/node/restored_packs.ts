@@ -89,11 +89,6 @@ export class RestoredPacks {
     this.#prefix = prefix;
   }
 
-  /** Whether `salvage` will list records as lost, which needs a feature level. */
-  get hasDamage(): boolean {
-    return this.#skipped.damaged.length > 0;
-  }
-
   /**
    * Holds or copies the packs of a restore point. Resolves to the error of an object
    * that has disappeared from the source, if any.

@@ -33,7 +33,7 @@ export function cancelForget(entry: Entry): NewEntry {
 /**
  * Appends a request for the recovery fence. Even a log without transactions needs
  * it, because the lost entries may have had some. Open transactions are aborted at
- * once, so that offline readers and older versions see their outcome.
+ * once, so that offline readers see their outcome.
  */
 export function appendFenceRequest(
   log: Log,

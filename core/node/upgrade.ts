@@ -2,38 +2,35 @@
  * Converts a data directory in format 1, the oldest on-disk format, to the
  * current format, in place or into another directory, for `proglog repair
  * upgrade`. Entries keep their indexes and terms, so the nodes of a cluster can
- * be upgraded independently. The old files are never modified.
+ * be upgraded independently, and their first leader raises the feature level. The
+ * old files are never modified, and core/migration reads them.
  *
  * Writing the file `node`, which happens last, commits the upgrade. Until then,
  * a marker file identifies the new files as incomplete, and the next attempt
  * starts over.
  */
-import { decodeStateV1 } from "../cluster/format_1.ts";
+import type { AppliedState } from "../cluster/applied_state.ts";
 import { isClusterId } from "../cluster/node_identity.ts";
+import { loadSection } from "../cluster/section_codec.ts";
+import { Sections } from "../cluster/sections.ts";
 import {
   makeDirectoryDurably,
+  readWholeFile,
   replaceFileDurably,
-  withFile,
 } from "../disk/directories.ts";
-import { crc32 } from "../bytes/crc32.ts";
 import type { Disk, Random } from "../env.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
-import { detectOtherVersion } from "../bytes/format_version.ts";
-import { LOG_START, type LogPoint } from "../ids.ts";
-import { readShutdownMarker } from "../log/recovery/shutdown_marker.ts";
+import { DEFAULT_LOG_ID, LOG_START } from "../ids.ts";
 import { entryLengthBytes, type NewEntry } from "../log/entry.ts";
-import {
-  listLogFiles,
-  LOCK_FILE_NAME,
-  logFilePath,
-} from "../log/file_names.ts";
-import {
-  decodeFormat1Segment,
-  FORMAT_1_SEGMENT_MAGIC,
-  hasEntryAfter,
-} from "../log/format_1.ts";
+import { LOCK_FILE_NAME } from "../log/file_names.ts";
 import { Log } from "../log/log.ts";
 import { verifyLogFiles } from "../log/recovery/verify.ts";
+import {
+  corruptUpgradeError,
+  decodeFormat1ClusterId,
+  Format1Log,
+} from "../migration/format_1_log.ts";
+import { decodeFormat1Snapshot } from "../migration/format_1_snapshot.ts";
 import { formatMiB } from "../text/units.ts";
 import { groupZeroDirectory } from "./inspect.ts";
 import {
@@ -158,7 +155,7 @@ async function upgradeLocked(
     const counts = await writeGroup(options, { oldDirectory, raftState });
     for (const name of UNCHANGED_FILES) {
       if (from === to || !disk.exists(`${from}/${name}`)) continue;
-      const bytes = readFile(disk, `${from}/${name}`);
+      const bytes = readWholeFile(disk, `${from}/${name}`)!;
       await replaceFileDurably(disk, `${to}/${name}`, bytes);
     }
     const clusterId = readOldClusterId(disk, from);
@@ -194,7 +191,7 @@ function removeNewFiles(disk: Disk, to: string): void {
 function readOldRaftState(disk: Disk, oldDirectory: string): StoredState {
   const raftState = StateFile.read(disk, oldDirectory);
   if (raftState !== undefined) return raftState;
-  throw corruptError(
+  throw corruptUpgradeError(
     `${oldDirectory}/state`,
     0,
     "the file with its term and vote is missing",
@@ -211,10 +208,7 @@ async function writeGroup(
 ): Promise<Pick<UpgradeResult, "entryCount" | "recordCount">> {
   const { disk, random, to } = options;
   const group = groupZeroDirectory(to);
-  const basePath = `${oldDirectory}/${BASE_FILE_NAME}`;
-  const base = disk.exists(basePath)
-    ? decodeStateV1(readFile(disk, basePath), basePath)
-    : undefined;
+  const base = readOldBase(disk, `${oldDirectory}/${BASE_FILE_NAME}`);
   const source = new Format1Log(
     disk,
     `${oldDirectory}/log`,
@@ -239,7 +233,7 @@ async function writeGroup(
   const isIntact = damage.length === 0 && entries === counts.entryCount &&
     records === counts.recordCount;
   if (!isIntact) {
-    throw corruptError(directory, 0, "the new log failed verification");
+    throw corruptUpgradeError(directory, 0, "the new log failed verification");
   }
   if (base !== undefined) {
     await saveState(disk, { directory: group, name: BASE_FILE_NAME }, base);
@@ -305,131 +299,23 @@ async function writeRaftState(
   }
 }
 
-/**
- * A read-only view of a format 1 log. It applies the crash recovery rules of
- * that format.
- */
-class Format1Log {
-  readonly #disk: Disk;
-  readonly #directory: string;
-  readonly #paths: readonly string[];
-  /** The total size of the segment files. */
-  readonly sizeBytes: number;
-  /**
-   * The highest index known to be durable. A log that ends before it is
-   * corrupt.
-   */
-  #durableIndex: number;
-
-  constructor(disk: Disk, directory: string, commitHint: number) {
-    this.#disk = disk;
-    this.#directory = directory;
-    this.#paths = listLogFiles(disk, directory).segments
-      .map((firstIndex) => logFilePath(directory, "segment", firstIndex));
-    this.sizeBytes = this.#paths
-      .reduce((sum, path) => sum + fileSize(disk, path), 0);
-    this.#durableIndex = Math.max(
-      commitHint,
-      readShutdownMarker(disk, directory),
-    );
-  }
-
-  /**
-   * Yields the entries after `start`, ignoring an incomplete last write.
-   * `isReset` means that the log was being replaced by an empty one that begins
-   * after `start`. If a crash interrupted that, the old entries are skipped.
-   */
-  *entriesAfter(
-    start: LogPoint,
-    { isReset }: { readonly isReset: boolean },
-  ): Generator<NewEntry> {
-    let lastEntry: LogPoint | undefined;
-    for (const [n, path] of this.#paths.entries()) {
-      const bytes = readFile(this.#disk, path);
-      const isLast = n === this.#paths.length - 1;
-      const segment = decodeFormat1Segment(bytes);
-      if (segment === undefined) {
-        throwIfOtherVersion(bytes, path);
-        if (isLast && !hasEntryAfter(bytes, 0)) break;
-        throw corruptError(path, 0, "its header is damaged");
-      }
-      const { index } = segment.start;
-      if (isReset && n === 0 && index < start.index) return;
-      if (index !== (lastEntry?.index ?? Math.min(index, start.index))) {
-        throw corruptError(
-          path,
-          0,
-          `the entries up to index ${index} are missing`,
-        );
-      }
-      this.#durableIndex = Math.max(this.#durableIndex, segment.durableIndex);
-      lastEntry = segment.start;
-      let step = segment.entries.next();
-      for (; !step.done; step = segment.entries.next()) {
-        lastEntry = step.value;
-        if (lastEntry.index > start.index) yield step.value;
-      }
-      const position = step.value;
-      if (position === undefined) continue;
-      if (isLast && !hasEntryAfter(bytes, position)) break;
-      throw corruptError(path, position, "an entry is damaged");
-    }
-    const lastIndex = lastEntry?.index ?? 0;
-    if (lastIndex >= Math.max(start.index, this.#durableIndex)) return;
-    throw corruptError(
-      this.#directory,
-      0,
-      `the log ends at index ${lastIndex}, but index ${this.#durableIndex} had been durable`,
-    );
-  }
-}
-
-/** Throws `invalid_argument` if a segment has a format version other than 1. */
-function throwIfOtherVersion(bytes: Uint8Array, path: string): void {
-  const version = detectOtherVersion(bytes, FORMAT_1_SEGMENT_MAGIC);
-  if (version === undefined) return;
-  throw new ProglogError(
-    "invalid_argument",
-    `Cannot upgrade ${path}: it has the unreleased format ${version}; only format 1 can be upgraded`,
-    { details: { kind: "upgrade" } },
-  );
-}
-
-function fileSize(disk: Disk, path: string): number {
-  return withFile(disk, path, (file) => file.size());
-}
-
-function readFile(disk: Disk, path: string): Uint8Array {
-  return withFile(disk, path, (file) => {
-    const bytes = new Uint8Array(file.size());
-    return bytes.subarray(0, file.readAt(bytes, 0));
-  });
-}
-
-/**
- * Reads the old cluster ID file, which holds "proglog-cluster-id 2 ID CRC" or
- * just the ID. Returns "" if it does not exist.
- */
+/** Returns the cluster ID of a format 1 directory, or "" if it has none. */
 function readOldClusterId(disk: Disk, from: string): string {
   const path = `${from}/cluster_id`;
-  if (!disk.exists(path)) return "";
-  const text = new TextDecoder().decode(readFile(disk, path));
-  const [, checksummedText = "", id = text.trim(), checksum] =
-    /^(proglog-cluster-id 2 (\S+) )([0-9a-f]{8})\n$/.exec(text) ?? [];
-  const isIntact = checksum === undefined ||
-    crc32(new TextEncoder().encode(checksummedText)) === parseInt(checksum, 16);
-  if (isIntact && isClusterId(id)) return id;
-  throw corruptError(path, 0, "it is damaged");
+  const file = readWholeFile(disk, path);
+  if (file === undefined) return "";
+  const id = decodeFormat1ClusterId(file);
+  if (id !== undefined && isClusterId(id)) return id;
+  throw corruptUpgradeError(path, 0, "it is damaged");
 }
 
-function corruptError(
-  path: string,
-  position: number,
-  reason: string,
-): ProglogError {
-  return new ProglogError(
-    "corrupt",
-    `Cannot upgrade ${path} at byte ${position}: ${reason}`,
-    { details: { file: path, position, kind: "log_files" } },
-  );
+/** Returns the base snapshot of a format 1 log in the current form, if it has one. */
+function readOldBase(disk: Disk, path: string): AppliedState | undefined {
+  const file = readWholeFile(disk, path);
+  if (file === undefined) return undefined;
+  const { nextOffset, producers, ...state } = decodeFormat1Snapshot(file, path);
+  const sections = new Sections({});
+  sections.logs.raiseNextOffset(DEFAULT_LOG_ID, nextOffset);
+  loadSection(sections.producers, producers);
+  return { ...state, sections: sections.encode() };
 }

@@ -30,6 +30,7 @@ import type { LeaderCall } from "./unary.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
+import { SUPPORTED_LEVEL } from "../../core/cluster/features/feature_levels.ts";
 
 /** The dependencies and settings of {@link Backups}. */
 export interface BackupsOptions extends RetryEnvironment {
@@ -94,10 +95,12 @@ export class Backups {
    *
    * @param featureLevel The highest level whose state the caller can decode.
    */
-  async readState(featureLevel?: number): Promise<ClusterState> {
+  async readState(
+    featureLevel: number = SUPPORTED_LEVEL,
+  ): Promise<ClusterState> {
     const request = toBinary(
       ReadStateRequestSchema,
-      create(ReadStateRequestSchema, { featureLevel: featureLevel ?? 0 }),
+      create(ReadStateRequestSchema, { featureLevel }),
     );
     const retry = new RetryState(this.#options, this.#options.timeoutMs);
     for (;;) {
@@ -233,11 +236,14 @@ export class Backups {
       readonly retry: RetryState;
     },
   ): AsyncGenerator<MessageShape<O>, void, undefined> {
-    const responses = streamResponses({ ...this.#options, retry }, {
-      kind: retry.getNextKind("read"),
-      mayBeIdle: false,
-      open: (client) => client.serverStream(methodPath(method), request, {}),
-    });
+    const responses = streamResponses(
+      { ...this.#options, retry },
+      {
+        kind: retry.getNextKind("read"),
+        mayBeIdle: false,
+        open: (client) => client.serverStream(methodPath(method), request, {}),
+      },
+    );
     for await (const response of responses) {
       yield decodeResponse(schema, response);
     }

@@ -27,8 +27,20 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "core/raft": [],
   "core/swim": [],
   "core/pack": ["core/log"],
-  "core/cluster": ["core/log", "core/pack", "core/raft", "core/swim"],
-  "core/membership": ["core/cluster", "core/raft", "core/swim"],
+  "core/migration": ["core/log", "core/raft"],
+  "core/cluster": [
+    "core/log",
+    "core/migration",
+    "core/pack",
+    "core/raft",
+    "core/swim",
+  ],
+  "core/membership": [
+    "core/cluster",
+    "core/migration",
+    "core/raft",
+    "core/swim",
+  ],
   "core/kafka": ["core/cluster"],
   "core/archive": ["core/cluster", "core/log", "core/pack"],
   "core/replica": [
@@ -43,6 +55,7 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "core/cluster",
     "core/log",
     "core/membership",
+    "core/migration",
     "core/pack",
     "core/raft",
     "core/replica",
@@ -98,6 +111,12 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   // The embeddable libraries combine parts of core with real I/O.
   "net/embed": ["net/gossip", "net/os", "net/transport"],
 };
+
+/**
+ * The parts that only their own layer may import. core/migration holds the rules and
+ * formats of earlier releases, on which no service, gateway, client or command may depend.
+ */
+const PRIVATE_PARTS: readonly string[] = ["core/migration"];
 
 /** Folders that only group parts. Each of their subfolders is a part. */
 const GROUPING_FOLDERS: readonly string[] = ["net/gateway", "net/protocol"];
@@ -183,6 +202,9 @@ function checkRelativeImport(
     return targetLayer.includes(".") ? undefined : `which ${layer} may not`;
   }
   const [part, targetPart] = [getPart(path), getPart(target)];
+  if (layer !== targetLayer && PRIVATE_PARTS.includes(targetPart ?? "")) {
+    return `which only ${targetLayer} may`;
+  }
   if (
     layer !== targetLayer || targetPart === undefined || part === targetPart
   ) {

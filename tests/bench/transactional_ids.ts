@@ -16,7 +16,7 @@ const START_MS = Date.UTC(2026, 0, 1);
 
 const isRandom = Deno.args.includes("--random");
 const random = new SeededRandom(1);
-const state = new StateMachine(11);
+const state = new StateMachine();
 const { sections, transactions } = state;
 let count = 0;
 

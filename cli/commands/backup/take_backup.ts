@@ -11,7 +11,6 @@ import {
   encodeEnd,
   encodeHead,
 } from "../../../core/cluster/backup/backup_codec.ts";
-import { reduceToBackup } from "../../../core/cluster/backup/backup_state.ts";
 import {
   isCompacted,
   mayHaveGaps,
@@ -252,14 +251,14 @@ function selectState(
     transactions.getStableOffset(id)
   );
   if (!patterns.includes("*")) sections.access.adopt(new AccessState());
-  reduceToBackup(sections, (id) => ids.has(id));
+  sections.retainLogs((id) => ids.has(id));
   const logs = selected.map((log, n) => ({
     ...log,
     transactions: {
       stableOffset: stableOffsets[n]!,
       isLastAborted:
         transactions.findVisible(log.id, log.nextOffset - 1).from >=
-          log.nextOffset,
+        log.nextOffset,
     },
   }));
   // Compacted logs are read first, before compaction can overtake the backup.

@@ -13,6 +13,7 @@ import { createRandom } from "../../../net/os/random.ts";
 import {
   forceNewCluster,
   type ForceNewClusterResult,
+  throwIfSurvivorPinned,
 } from "../../../core/node/force_new_cluster.ts";
 import {
   findMostUpToDate,
@@ -40,9 +41,6 @@ import {
   warnOfOwner,
 } from "../../shared/file_owners.ts";
 import { addPlanOptions, confirm } from "../../shared/plan.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
-import { canRequestFence } from "../../../core/cluster/transactions/fence_label.ts";
-import { describeLevelRaise } from "../../../core/cluster/features/level_raise.ts";
 
 /** Creates the `proglog repair recover` command. */
 export function recoverCommand(): AnyCommand {
@@ -86,10 +84,13 @@ async function recover(
   const mostUpToDate = findMostUpToDate(survivors);
   const isMajority = hasQuorum(survivors);
   if (json) printJson(survivorsToJson(survivors, mostUpToDate, isMajority));
-  else {for (const line of formatSurvivors(survivors, mostUpToDate)) {
+  else {
+    for (const line of formatSurvivors(survivors, mostUpToDate)) {
       printEscaped(line);
-    }}
+    }
+  }
   if (isMajority) throw majorityPresentError(survivors, mostUpToDate);
+  throwIfSurvivorPinned(mostUpToDate);
   if (command.opts().dryRun) return;
   await confirm(command, () => ["Start a new cluster from this node?"]);
   const clock = createClock();
@@ -110,9 +111,11 @@ async function recover(
       ...resultToJson(mostUpToDate, result),
       hold_error: holdError ?? null,
     });
-  } else {for (const line of formatResult(mostUpToDate, result)) {
+  } else {
+    for (const line of formatResult(mostUpToDate, result)) {
       printEscaped(line);
-    }}
+    }
+  }
 }
 
 /**
@@ -221,15 +224,14 @@ function* formatSurvivors(
     ),
   ]);
   yield `records that other nodes acknowledged after entry ${mostUpToDate.lastEntry.index} are missing`;
-  const { access, transactions, logs, features } = mostUpToDate.sections;
+  const { access, transactions, features } = mostUpToDate.sections;
   yield* formatRestoredAccess(access);
   if (transactions.isInUse) {
     yield "open Kafka transactions are aborted, and transactional producers are fenced";
   }
-  const { level, version: minVersion, name: feature } = FEATURES.recoveryGuards;
-  if (!canRequestFence(logs) && features.level < level) {
-    const raise = { previousLevel: features.level, level, minVersion, feature };
-    yield `the recovery ${describeLevelRaise({ ...raise, done: false })}`;
+  if (!features.isCurrent) {
+    const { level, version } = features.supported;
+    yield `the recovery raises the feature level to ${level}, so all agents need version ${version} or later`;
   }
   yield* formatArchive(mostUpToDate);
 }

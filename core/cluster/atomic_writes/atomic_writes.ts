@@ -16,6 +16,8 @@ import {
   PRODUCER_COUNT_MAX,
 } from "../../limits.ts";
 import { LinkedMap } from "../../collections/linked_map.ts";
+import type { IdempotencyKeyTable } from "../../migration/idempotency_key_table.ts";
+import type { Rules } from "../../migration/rules.ts";
 import type { Steps } from "../../timing/steps.ts";
 import type { Cursors } from "../cursors/cursors.ts";
 import { LOG_ID } from "../logs/log_commands.ts";
@@ -43,10 +45,9 @@ import {
   REQUEST_FIELDS,
   type RequestKey,
 } from "./commands.ts";
-import type { IdempotencyKeys } from "./idempotency_keys.ts";
+import { toRepeatResult } from "./idempotency_keys.ts";
 import { stampEntries } from "./ledger_entries.ts";
 import { PUBLISHER_ID } from "../producers/producer_ids.ts";
-import { FEATURES } from "../features/feature_levels.ts";
 import type { TopicTable } from "../topics/topic_rules.ts";
 
 /** The unpublished records of one write for one log. */
@@ -77,9 +78,9 @@ export interface AtomicWriteSections {
   readonly cursors: Cursors;
   readonly queues: Queues;
   readonly producers: ProducerTable;
-  readonly idempotencyKeys: IdempotencyKeys;
+  readonly idempotencyKeys: IdempotencyKeyTable;
   readonly topics: Pick<TopicTable, "findByLog">;
-  readonly features: { readonly level: number };
+  readonly rules: Rules;
 }
 
 /**
@@ -226,8 +227,8 @@ export class AtomicWrites implements TableSection {
     const key = "idempotencyKey" in command
       ? command.idempotencyKey
       : undefined;
-    const duplicate = key && idempotencyKeys.findResult(key);
-    if (duplicate !== undefined) return duplicate;
+    const use = key && idempotencyKeys.find(key.digest);
+    if (use !== undefined) return toRepeatResult(use, key!);
     if (!isWrite(command)) return { kind: "rejected", error: command.error };
     const appendCount = (command.appends.at(-1)?.position ?? 0) + 1;
     if (key !== undefined && !idempotencyKeys.hasCapacity(key, appendCount)) {
@@ -321,11 +322,11 @@ export class AtomicWrites implements TableSection {
 
   /**
    * Returns the partition of each offset in the result of a write, or undefined if the
-   * cluster's results do not have partitions yet.
+   * rules omit them.
    */
   listPartitions({ appends }: AtomicWrite): number[] | undefined {
-    const { topics, features } = this.#sections;
-    if (features.level < FEATURES.resultPartitions.level) return undefined;
+    const { topics, rules } = this.#sections;
+    if (!rules.listsResultPartitions) return undefined;
     const partitions: number[] = [];
     for (const { position, logId } of appends) {
       if (position !== partitions.length) continue;
@@ -386,7 +387,7 @@ export class AtomicWrites implements TableSection {
   #evict(nowMs: number): void {
     if (
       this.#resultBytes > ATOMIC_RESULT_BYTES_MAX &&
-      this.#sections.producers.keepsFences
+      this.#sections.rules.discardsLargeResults
     ) {
       this.#discardResults();
     }

@@ -57,8 +57,7 @@ export const REQUEST_FIELDS = {
   checksum: u32,
 } as const;
 
-/** The fields of an `IdempotencyKey` that are stored with its result. */
-export const IDEMPOTENCY_FIELDS = {
+const IDEMPOTENCY_KEY = struct({
   /** The log that the key belongs to. */
   logId: LOG_ID,
   /** A hash of the log ID and the key. */
@@ -67,9 +66,8 @@ export const IDEMPOTENCY_FIELDS = {
   targets: u32,
   /** A checksum of the subject, for the accounting of the table. */
   owner: u32,
-} as const;
-
-const IDEMPOTENCY_KEY = struct({ ...IDEMPOTENCY_FIELDS, ttlMs: varint });
+  ttlMs: varint,
+});
 
 const WRITE_FIELDS = {
   ...REQUEST_FIELDS,

@@ -3,7 +3,11 @@
  * apply, and the rules by which it applies them. It never decreases. feature_state.ts
  * stores it, and core/replica/upgrade raises it.
  */
-import { assert } from "../../assert.ts";
+import {
+  getLevelVersion,
+  LEVELS,
+  type LevelVersion,
+} from "../../migration/levels.ts";
 import type { ErrorKind } from "../../error_kinds.ts";
 import type { SectionTag } from "../replicated_state.ts";
 import {
@@ -24,11 +28,7 @@ import {
   TRANSACTIONS,
 } from "../section_tags.ts";
 
-/** A feature level and the first version that supports it. */
-export interface LevelVersion {
-  readonly level: number;
-  readonly version: string;
-}
+export { getLevelVersion, type LevelVersion };
 
 /** A feature that older versions cannot apply. */
 export interface Feature extends LevelVersion {
@@ -214,10 +214,11 @@ export const FEATURES = {
   },
 } as const satisfies Readonly<Record<string, Feature>>;
 
-/** The highest level that this version supports. */
-export const SUPPORTED_LEVEL: number = Math.max(
-  ...Object.values(FEATURES).map(({ level }) => level),
-);
+/** The level at which this release writes, and the highest that it can apply. */
+export const CURRENT_LEVEL: LevelVersion = LEVELS.at(-1)!;
+
+/** The number of `CURRENT_LEVEL`. */
+export const SUPPORTED_LEVEL: number = CURRENT_LEVEL.level;
 
 /** The level of the previous release, with whose nodes this one can form a cluster. */
 export const PREVIOUS_RELEASE_LEVEL = 15;
@@ -232,16 +233,6 @@ export const LEVEL_ERROR_KINDS: readonly unknown[] = [
 /** Parses a level in a label or a gossip tag. Returns undefined if it is invalid. */
 export function parseLevel(text: string | undefined): number | undefined {
   return /^[1-9]\d{0,8}$/.test(text ?? "") ? Number(text) : undefined;
-}
-
-/** Returns a level with the first version that supports it. */
-export function getLevelVersion(
-  level: number,
-  features: readonly Feature[] = Object.values(FEATURES),
-): LevelVersion {
-  const feature = features.find((candidate) => candidate.level === level);
-  assert(feature !== undefined, `No feature has level ${level}`);
-  return { level, version: feature.version };
 }
 
 /**

@@ -1,16 +1,7 @@
 /**
- * Stores the cluster's feature level and its pin (an upper limit set by an
- * operator) in the replicated state. Versions 0.1.0 and 0.2.0 must be able to
- * apply and preserve both up to level 2, so they are stored in three places:
- *
- *   level 2       Implied by any use of the queues section. Version 0.2.0 loses
- *                 this when the last queue is deleted, so a label on the
- *                 default log also records it.
- *   level 3 and   This section. It is absent at lower levels, and older
- *   higher        versions stop when they encounter it.
- *   the pin       A label on the default log.
- *
- * The layout and the label names are permanent.
+ * Stores the cluster's feature level, and its pin (pin.ts) as a label of the default
+ * log. The section is empty until an entry sets a level, and core/migration/levels.ts
+ * then infers it. The layout and the label names are permanent.
  */
 import { ByteReader } from "../../bytes/byte_codec.ts";
 import {
@@ -21,17 +12,15 @@ import {
   varint,
 } from "../../bytes/layout.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
-import { DEFAULT_LOG_ID, NO_LOG } from "../../ids.ts";
+import { DEFAULT_LOG_ID } from "../../ids.ts";
 import {
-  FEATURES,
-  getLevelVersion,
+  inferUnstoredLevel,
   type LevelVersion,
-  parseLevel,
-  SUPPORTED_LEVEL,
-} from "./feature_levels.ts";
+  QUEUES_LEVEL,
+} from "../../migration/levels.ts";
+import { CURRENT_LEVEL, parseLevel } from "./feature_levels.ts";
 import { encodeLogCommand } from "../logs/log_commands.ts";
 import type { Logs, LogState } from "../logs/logs.ts";
-import { encodeQueueCommand } from "../queues/queue_commands.ts";
 import type { Queues } from "../queues/queues.ts";
 import type {
   Command,
@@ -40,14 +29,13 @@ import type {
   ReplicatedState,
 } from "../replicated_state.ts";
 import { INTERNAL_LABELS, LOG_SETTINGS } from "../logs/setting_table.ts";
-import { FEATURE_LEVEL, LOGS, QUEUES } from "../section_tags.ts";
+import { FEATURE_LEVEL, LOGS } from "../section_tags.ts";
 
 /** The layout of both the section's state and its only command. */
 const LEVEL: Layout<LevelVersion> = struct({ level: varint, version: text });
 
 const LEVEL_LABEL = LOG_SETTINGS.featureLevel.label;
 const PIN_LABEL = LOG_SETTINGS.featureLevelPin.label;
-const QUEUES_LEVEL_LABEL_VALUE = `${FEATURES.queues.level}`;
 
 /** The feature level and the pin of a group, as of the last applied entry. */
 export class FeatureState implements ReplicatedState {
@@ -59,7 +47,7 @@ export class FeatureState implements ReplicatedState {
 
   constructor(
     { logs, queues }: { readonly logs: Logs; readonly queues: Queues },
-    supported: LevelVersion = getLevelVersion(SUPPORTED_LEVEL),
+    supported: LevelVersion = CURRENT_LEVEL,
   ) {
     this.#logs = logs;
     this.#queues = queues;
@@ -78,11 +66,10 @@ export class FeatureState implements ReplicatedState {
 
   /** The level of the cluster, and the oldest version that can run in it. */
   get current(): LevelVersion {
-    if (this.#storedLevel !== undefined) return this.#storedLevel;
-    const hasQueues = this.#queues.isUsed ||
-      this.#getLabel(LEVEL_LABEL) === QUEUES_LEVEL_LABEL_VALUE;
-    const { level, version } = hasQueues ? FEATURES.queues : FEATURES.logs;
-    return { level, version };
+    return this.#storedLevel ?? inferUnstoredLevel({
+      hasUsedQueues: this.#queues.isUsed,
+      label: this.#getLabel(LEVEL_LABEL),
+    });
   }
 
   /** The level of the cluster. */
@@ -123,11 +110,11 @@ export class FeatureState implements ReplicatedState {
 
   /** Raises the level to `target` if it is lower. */
   raiseTo(target: LevelVersion): void {
-    if (target.level === FEATURES.queues.level) this.#queues.markUsed();
+    if (target.level === QUEUES_LEVEL) this.#queues.markUsed();
     else if (target.level > this.level) this.#storedLevel = target;
   }
 
-  /** Encodes the section, which is empty below level 3. */
+  /** Encodes the section, which is empty unless it stores a level. */
   encode(): Uint8Array {
     return this.#storedLevel
       ? encodeLevel(this.#storedLevel)
@@ -175,16 +162,9 @@ export function isUnsupportedLevelError(error: unknown): boolean {
 
 /**
  * Returns the command that raises the level. A node whose version is too old
- * stops when it applies the command. For level 2, the command addresses a queue
- * that cannot exist: version 0.2.0 rejects it without effect, and version 0.1.0
- * stops because it does not know the queues section.
+ * stops when it applies the command.
  */
 export function createRaiseLevelCommand(target: LevelVersion): Command {
-  if (target.level === FEATURES.queues.level) {
-    const queue = { logId: NO_LOG, name: "", epoch: 0 };
-    const bytes = encodeQueueCommand({ kind: "leave", ...queue, worker: "" });
-    return { section: QUEUES, bytes };
-  }
   return { section: FEATURE_LEVEL, bytes: encodeLevel(target) };
 }
 
@@ -216,7 +196,6 @@ export function createLabelCommand(key: string, value: string): Command {
   return { section: LOGS, bytes };
 }
 
-/** Encodes the section for a level from 3 on. */
-export function encodeLevel(level: LevelVersion): Uint8Array {
+function encodeLevel(level: LevelVersion): Uint8Array {
   return encode(LEVEL, level).slice();
 }

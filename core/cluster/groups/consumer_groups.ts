@@ -10,14 +10,15 @@
  * 3. A generation changes in one step, however many entries carry it.
  * 4. An import changes only an unused offset, and every other write makes it used.
  * 5. A share group has no offsets, never expires, and keeps its type until its deletion.
- * 6. From feature level 15, a cursor that a member's commit creates has no creation time
- *    until a commit to the empty group, such as a reset, gives it one.
+ * 6. A cursor that a member's commit creates has no creation time until a commit to the
+ *    empty group, such as a reset, gives it one.
  */
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { concatBytes } from "../../bytes/bytes.ts";
 import { type ErrorCode, isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { GENERATION_BYTES_MAX } from "../../limits.ts";
+import type { Rules } from "../../migration/rules.ts";
 import { quoteName } from "../../names.ts";
 import type { Steps } from "../../timing/steps.ts";
 import { HOUR_MS } from "../../timing/time.ts";
@@ -48,7 +49,6 @@ import type {
 } from "./consumer_group_types.ts";
 import type { CursorRef } from "../cursors/cursor_commands.ts";
 import type { CursorObserver, Cursors } from "../cursors/cursors.ts";
-import { FEATURES } from "../features/feature_levels.ts";
 import { applyGenerationChange, isShareGroup } from "./generation_changes.ts";
 import type { Logs } from "../logs/logs.ts";
 import type { Queues } from "../queues/queues.ts";
@@ -80,7 +80,7 @@ export interface ConsumerGroupsParts {
   readonly logs: Pick<Logs, "get">;
   readonly cursors: Cursors;
   readonly queues: Pick<Queues, "get">;
-  readonly features: { readonly level: number };
+  readonly rules: Rules;
   readonly storage: { readonly clock: ClockState | undefined };
   readonly transactions: {
     hasPendingOffset(groupId: string, logId?: LogId): boolean;
@@ -250,9 +250,9 @@ export class ConsumerGroups implements TableSection, CursorObserver {
       cursor.epoch === 0;
   }
 
-  /** Reports whether an import skips all offsets of a group, as below feature level 15. */
+  /** Reports whether an import skips all offsets of a group. */
   isClosedToImports(groupId: string): boolean {
-    return this.#parts.features.level < FEATURES.importsByOffset.level &&
+    return !this.#parts.rules.importsByOffset &&
       this.isUsed(groupId);
   }
 
@@ -401,10 +401,10 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     const position = offset < 0 ? log.startOffset : offset;
     const isByMember = origin === "commit" && existing !== undefined &&
       hasMembers(existing);
-    const createdMs = this.#getCreatedMs({ logId, name }, {
-      isByMember,
-      entry,
-    });
+    const createdMs = this.#getCreatedMs(
+      { logId, name },
+      { isByMember, entry },
+    );
     const cursor = {
       logId,
       name,
@@ -429,11 +429,9 @@ export class ConsumerGroups implements TableSection, CursorObserver {
       readonly entry: CommittedEntry;
     },
   ): number {
-    const { cursors, features } = this.#parts;
+    const { cursors, rules } = this.#parts;
     const createdMs = cursors.get(ref)?.createdMs;
-    if (features.level < FEATURES.importsByOffset.level) {
-      return createdMs ?? entry.appendTimeMs;
-    }
+    if (!rules.importsByOffset) return createdMs ?? entry.appendTimeMs;
     return isByMember ? createdMs ?? 0 : createdMs || entry.appendTimeMs;
   }
 
@@ -544,8 +542,8 @@ export class ConsumerGroups implements TableSection, CursorObserver {
    * step is added, or its correction would make the group expire that much earlier.
    */
   #markActive(group: MutableGroup, appendTimeMs: number): void {
-    const { features, storage: { clock } } = this.#parts;
-    const behindMs = clock && features.level >= FEATURES.groupClock.level
+    const { rules, storage: { clock } } = this.#parts;
+    const behindMs = clock && rules.compensatesGroupClock
       ? getLatestTimeMs(clock) - clock.wallMs
       : 0;
     group.activeMs = appendTimeMs +

@@ -75,7 +75,7 @@ export function applyLogChange(
 /** The part of `Logs` on which the label limits depend. */
 export interface LabelTable {
   readonly labelChars: number;
-  readonly exemptsClusterLabels: () => boolean;
+  readonly exemptsClusterLabels: boolean;
   settings(id: LogId): LogSettings | undefined;
 }
 
@@ -93,7 +93,7 @@ export function checkLabelChange(
 ): string | undefined {
   let before = logs.settings(id)!;
   let after = applyLogChange(before, change);
-  if (id === DEFAULT_LOG_ID && logs.exemptsClusterLabels()) {
+  if (id === DEFAULT_LOG_ID && logs.exemptsClusterLabels) {
     before = omitClusterLabels(before);
     after = omitClusterLabels(after);
   }

@@ -2,8 +2,8 @@
  * The logs section of the replicated state. It stores the name, offset range
  * and settings of each named log. It is changed by commands (log_commands.ts)
  * and by every Raft entry that contains records. A record is live until it is
- * trimmed. An entry is "carried" if it is a copy of older live records, which
- * versions before 0.4.0 made so that the original entries could be deleted.
+ * trimmed. An entry is "carried" if it is a copy of older live records whose
+ * original entries were deleted. Such entries are only read, from stored logs.
  *
  * Invariants:
  * 1. Log IDs are never reused. The log `default` has ID 1 and always exists.
@@ -16,6 +16,7 @@ import { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
 import { isProglogError } from "../../errors.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../ids.ts";
 import { LOG_COUNT_MAX } from "../../limits.ts";
+import { CURRENT_RULES, type Rules } from "../../migration/rules.ts";
 import { DEFAULT_LOG } from "../../names.ts";
 import type { Steps } from "../../timing/steps.ts";
 import { ALLOW_GAPS, mayHaveGaps } from "./compaction_settings.ts";
@@ -111,21 +112,21 @@ export class Logs implements TableSection {
   /** Whether records were seen for a log whose "create" command was lost. */
   #isCreateCommandLost = false;
   readonly #getCapacity: () => number;
-  /** Reports whether the label limits ignore the labels that describe the cluster. */
-  readonly exemptsClusterLabels: () => boolean;
-  /** Reports whether an imported entry advances the label of its copy. */
-  readonly #tracksImports: () => boolean;
+  readonly #getRules: () => Rules;
 
   /** Creates a section with the default log. `getCapacity` bounds the other logs. */
   constructor(
     getCapacity: () => number = () => LOG_COUNT_MAX,
-    exemptsClusterLabels: () => boolean = () => false,
-    tracksImports: () => boolean = () => false,
+    getRules: () => Rules = () => CURRENT_RULES,
   ) {
-    this.#tracksImports = tracksImports;
-    this.exemptsClusterLabels = exemptsClusterLabels;
+    this.#getRules = getRules;
     this.#getCapacity = getCapacity;
     this.#table.add(DEFAULT_LOG_ID, DEFAULT_LOG, DEFAULT_LOG_SETTINGS);
+  }
+
+  /** Whether the label limits ignore the labels that describe the cluster. */
+  get exemptsClusterLabels(): boolean {
+    return this.#getRules().exemptsClusterLabels;
   }
 
   /** The number of logs by creator, without the default log and the ledgers. */
@@ -518,7 +519,9 @@ export class Logs implements TableSection {
     });
     table.nextOffset[row] = Math.max(next, endOffset);
     if (entry.isCarried) return undefined;
-    if (imported && this.#tracksImports()) this.#advanceCopy(row, endOffset);
+    if (imported && this.#getRules().tracksCopyPositions) {
+      this.#advanceCopy(row, endOffset);
+    }
     table.sizeBytes[row]! += entry.sizeBytes + (entry.expansionBytes ?? 0);
     const latestMs = Math.max(table.appendedMs[row]!, entry.appendTimeMs);
     table.appendedMs[row] = latestMs;

@@ -7,8 +7,6 @@
  * identical on every replica. A producer is evicted after a week of inactivity
  * as measured by those timestamps, or earlier if there are too many. Its epoch
  * then remains as a fence. Too many requests shorten histories, and evict nobody.
- * Below the level of `FEATURES.producerFences`, they evict producers too, and no
- * fence remains.
  */
 import {
   PRODUCER_AGE_MAX_MS,
@@ -20,6 +18,7 @@ import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { writeVarint } from "../../bytes/bytes.ts";
 import type { LogId } from "../../ids.ts";
 import { LinkedMap } from "../../collections/linked_map.ts";
+import { CURRENT_RULES, type Rules } from "../../migration/rules.ts";
 import type { Steps } from "../../timing/steps.ts";
 import { FinishedProducers } from "./finished_producers.ts";
 import {
@@ -118,32 +117,26 @@ export class ProducerTable implements TableSection {
   });
   /** The evicted producers that had an epoch, without requests, oldest first. */
   #fences = new LinkedMap<ProducerKey, Producer>();
-  /**
-   * The shortened histories of producers that were evicted only because the feature
-   * level is too low. They are not part of the replicated state.
-   */
-  #displaced = new LinkedMap<ProducerKey, Producer>();
   /** The early evictions that this instance has applied. */
   readonly #evictions = { producers: 0, requests: 0, fences: 0 };
-  readonly #keepsFences: () => boolean;
+  readonly #getRules: () => Rules;
   #requestCount = 0;
   #clockMs = 0;
   #lastAppendMs = 0;
 
   constructor(
     limits: ProducerLimits = DEFAULT_LIMITS,
-    keepsFences: () => boolean = () => false,
+    getRules: () => Rules = () => CURRENT_RULES,
   ) {
     this.finished = new FinishedProducers(
       Math.ceil(FINISHED_FRACTION * limits.countMax),
     );
     this.#limits = limits;
-    this.#keepsFences = keepsFences;
+    this.#getRules = getRules;
   }
 
-  /** Whether the feature level allows fences and shortened histories. */
-  get keepsFences(): boolean {
-    return this.#keepsFences();
+  get #keepsFences(): boolean {
+    return this.#getRules().keepsProducerFences;
   }
 
   /** The usage of each limit of the table. */
@@ -260,14 +253,6 @@ export class ProducerTable implements TableSection {
     return producer;
   }
 
-  /**
-   * Returns the last requests of a producer that a low feature level has evicted, if
-   * this node still has them. They only serve to detect a duplicate.
-   */
-  findDisplaced(key: ProducerKey): ProducerHistory | undefined {
-    return this.#displaced.get(key);
-  }
-
   /** Counts the producers that have appended since a time on the leader's clock. */
   countUsedSince(timeMs: number): number {
     const sinceMs = this.#clockMs - (this.#lastAppendMs - timeMs);
@@ -325,13 +310,16 @@ export class ProducerTable implements TableSection {
     for (const mark of options.marks) {
       if (mark.producerId === PUBLISHER_ID) continue;
       const key = producerKey(options.logId, mark.producerId);
-      this.#recordRequest({ key, epoch: mark.epoch }, {
-        sequence: mark.sequence,
-        offset: options.baseOffset + mark.relativeOffset,
-        count: mark.count,
-      });
+      this.#recordRequest(
+        { key, epoch: mark.epoch },
+        {
+          sequence: mark.sequence,
+          offset: options.baseOffset + mark.relativeOffset,
+          count: mark.count,
+        },
+      );
     }
-    if (this.#requestCount > this.#limits.requestsMax && this.keepsFences) {
+    if (this.#requestCount > this.#limits.requestsMax && this.#keepsFences) {
       this.#shortenHistories();
     }
     this.#evict();
@@ -361,28 +349,20 @@ export class ProducerTable implements TableSection {
       const key = this.#producers.firstKey!;
       const producer = this.#producers.first!;
       const { lastUsedMs, epoch, recentRequests } = producer;
-      // `read` decodes fences as producers without requests, as older versions do.
+      // `read` decodes fences as producers without requests.
       const isProducerExpired = lastUsedMs < this.#clockMs - ageMaxMs ||
-        (recentRequests.length === 0 && this.keepsFences);
+        (recentRequests.length === 0 && this.#keepsFences);
       const isTableFull = this.#producers.size > countMax ||
         this.#requestCount > requestsMax;
       if (!isProducerExpired && !isTableFull) break;
       this.#producers.delete(key);
       this.#requestCount -= recentRequests.length;
       if (!isProducerExpired) this.#evictions.producers += 1;
-      if (this.keepsFences) {
-        if (epoch > 0) {
-          this.#fences.set(key, { lastUsedMs: 0, epoch, recentRequests: [] });
-        }
-      } else if (!isProducerExpired && this.#producers.size < countMax) {
-        this.#displaced.set(key, {
-          ...producer,
-          recentRequests: recentRequests.slice(-HISTORY_LENGTH_MIN),
-        });
+      if (epoch > 0 && this.#keepsFences) {
+        this.#fences.set(key, { lastUsedMs: 0, epoch, recentRequests: [] });
       }
     }
     this.#evictions.fences += this.#fences.trim(countMax);
-    this.#displaced.trim(countMax);
   }
 
   /** Yields the fences and then the producers, in the order of eviction. */
@@ -393,7 +373,7 @@ export class ProducerTable implements TableSection {
 
   /** Keeps only the producers of the selected logs. */
   retainLogs(isKept: (logId: LogId) => boolean): void {
-    // A restore fences these producers, and they would raise the level of a backup.
+    // A restore fences these producers, so their histories have no use.
     this.finished.adopt(new FinishedProducers(0));
     for (const [key, { recentRequests }] of this.#entries()) {
       if (isKept(extractLogId(key))) continue;
@@ -473,7 +453,6 @@ export class ProducerTable implements TableSection {
   adopt(source: ProducerTable): void {
     this.#producers = source.#producers;
     this.#fences = source.#fences;
-    this.#displaced = source.#displaced;
     this.#requestCount = source.#requestCount;
     this.#clockMs = source.#clockMs;
     this.#lastAppendMs = source.#lastAppendMs;

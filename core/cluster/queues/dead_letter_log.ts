@@ -5,7 +5,7 @@
  * stored and must never change.
  */
 import { crc32 } from "../../bytes/crc32.ts";
-import { isShortName, SHORT_NAME_BYTES_MAX } from "../../names.ts";
+import { SHORT_NAME_BYTES_MAX } from "../../names.ts";
 import type { CursorRef } from "../cursors/cursor_commands.ts";
 import type { Logs, LogState } from "../logs/logs.ts";
 
@@ -52,17 +52,7 @@ export function deadLetterLogName(logName: string): string {
   return `${logName.slice(0, SHORT_NAME_BYTES_MAX - suffix.length)}${suffix}`;
 }
 
-/**
- * Reports whether a name has the form "NAME.dead" and is too long only because
- * of its suffix. Version 0.2.0 could create such logs at feature level 2.
- */
-export function isOverlongDeadLetterLogName(name: string): boolean {
-  return name.length > SHORT_NAME_BYTES_MAX &&
-    name.endsWith(DEAD_LETTER_LOG_SUFFIX) &&
-    isShortName(name.slice(0, -DEAD_LETTER_LOG_SUFFIX.length));
-}
-
-/** Returns the dead-letter log of a log, if it exists. */
+/** Returns the dead-letter log of a log, if it exists. A stored one may have an unshortened name. */
 export function findDeadLetterLog(
   logs: Pick<Logs, "findId" | "get">,
   logName: string,

@@ -103,7 +103,7 @@ export interface QueueState extends CursorRef, QueueSettings {
 export interface QueuesParts extends Pick<QueuePausesParts, "listPartitions"> {
   /** Returns the maximum number of queues. */
   readonly getCapacity: () => number;
-  /** Reports whether the feature level allows a `StoreState`. */
+  /** Reports whether the store of a new queue starts at its cursor (`Rules.hasJobStores`). */
   readonly hasStores: () => boolean;
 }
 
@@ -171,10 +171,7 @@ export class Queues implements TableSection {
     return this.#queues.size;
   }
 
-  /**
-   * Whether the section has ever received a command. Version 0.1.0 cannot apply
-   * these commands.
-   */
+  /** Whether the section has ever received a command. */
   get isUsed(): boolean {
     return this.#isUsed;
   }
@@ -404,10 +401,9 @@ export class Queues implements TableSection {
    * count x { deleted jobs | a reason for each failed job } |         history
    * count x { private u8 }
    * ```
-   * Numbers are varints. The section is empty until it is first used, so that
-   * 0.1.0 can read the rest of the state. The history is omitted while it is
-   * empty, so that 0.2.0 can read the section. The last part is omitted unless a
-   * queue is private. The layout is permanent.
+   * Numbers are varints. The section is empty until it is first used. The history
+   * is omitted while it is empty, and the last part unless a queue is private.
+   * The layout is permanent.
    */
   *write(writer: ByteWriter): Steps {
     if (!this.#isUsed) return;

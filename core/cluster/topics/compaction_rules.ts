@@ -7,6 +7,7 @@
  */
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
+import { CURRENT_RULES, type Rules } from "../../migration/rules.ts";
 import {
   COMPACTION_LABELS,
   isCompacted,
@@ -17,7 +18,6 @@ import {
   deadLetterLogName,
   findDeadLetterLog,
 } from "../queues/dead_letter_log.ts";
-import { FEATURES } from "../features/feature_levels.ts";
 import {
   applyLogChange,
   DEFAULT_LOG_SETTINGS,
@@ -49,7 +49,8 @@ export interface CompactionRuleState {
   readonly topics: TopicCatalog["topics"];
   readonly logs: Pick<Logs, "get" | "name" | "findId">;
   readonly queues: Pick<Queues, "listByLog" | "values">;
-  readonly features: { readonly level: number };
+  /** The rules of a replayed entry. A leader checks a request by the current ones. */
+  readonly rules?: Rules;
 }
 
 /** A log as it is before a change. */
@@ -60,31 +61,12 @@ interface ChangedLog {
   readonly findQueue: () => string | undefined;
 }
 
-/**
- * Reports whether the settings of a log exclude work queues, dead letters and Durable
- * Streams. Compaction always does. So do mere gaps below feature level 9, because
- * earlier versions cannot skip them.
- */
+/** Reports whether the settings of a log exclude work queues, dead letters and Durable Streams. */
 export function excludesQueuesAndStreams(
-  { features }: Pick<CompactionRuleState, "features">,
+  { rules = CURRENT_RULES }: CompactionRuleState,
   log: LogSettings,
 ): boolean {
-  return features.level >= FEATURES.queuesWithGaps.level
-    ? isCompacted(log)
-    : mayHaveGaps(log);
-}
-
-/** Reports whether a log with gaps has a work queue or dead letters, or is a stream. */
-export function hasQueueOrStreamWithGaps(
-  state: CompactionRuleState & { readonly logs: Pick<Logs, "labeledLogs"> },
-): boolean {
-  const queueLogIds = new Set(
-    [...state.queues.values()].map(({ logId }) => logId),
-  );
-  return state.logs.labeledLogs().filter(mayHaveGaps).some((log) =>
-    queueLogIds.has(log.id) || log.labels.has(STREAM_TYPE_LABEL) ||
-    receivesDeadLetters(state, log.name)
-  );
+  return rules.allowsQueuesWithGaps ? isCompacted(log) : mayHaveGaps(log);
 }
 
 /** Returns an error message if a command breaks a rule, and otherwise undefined. */
@@ -132,7 +114,7 @@ export function checkLogCommand(
 
 /**
  * Returns an error message if a command would send the dead letters of a queue to
- * a compacted log. Such a log can exist from feature level 7 on.
+ * a compacted log.
  */
 export function checkDeadLetterTarget(
   state: CompactionRuleState,

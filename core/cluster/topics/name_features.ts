@@ -7,10 +7,7 @@
 import type { LogId } from "../../ids.ts";
 import { DEFAULT_LOG, SHORT_NAME_BYTES_MAX } from "../../names.ts";
 import { mayHaveGaps } from "../logs/compaction_settings.ts";
-import {
-  DEAD_LETTER_LOG_SUFFIX,
-  isOverlongDeadLetterLogName,
-} from "../queues/dead_letter_log.ts";
+import { DEAD_LETTER_LOG_SUFFIX } from "../queues/dead_letter_log.ts";
 import { type Feature, FEATURES } from "../features/feature_levels.ts";
 import { DEFAULT_LOG_SETTINGS } from "../logs/log_settings.ts";
 import {
@@ -21,11 +18,7 @@ import {
 import type { Logs } from "../logs/logs.ts";
 import type { Command } from "../replicated_state.ts";
 import { type TopicCommand, tryDecodeTopicCommand } from "./topic_commands.ts";
-import {
-  adaptChange,
-  partitionLogName,
-  type TopicTable,
-} from "./topic_rules.ts";
+import { adaptChange, partitionLogName } from "./topic_rules.ts";
 import { LOGS } from "../section_tags.ts";
 
 /** A use of the name of a log or topic, by a command or in the stored state. */
@@ -62,23 +55,6 @@ export function checkEarlierNameRules(
   }
   return feature &&
     `Cannot use ${feature.name} below feature level ${feature.level}`;
-}
-
-/** Returns a feature that an existing log needs because of its name, if any. */
-export function findStoredNameFeature(
-  { logs, topics }: { readonly logs: Logs; readonly topics: TopicTable },
-): Feature | undefined {
-  for (const name of logs.names()) {
-    const id = logs.findId(name)!;
-    const feature = findFeature({
-      name,
-      newName: isOverlongDeadLetterLogName(name) ? "" : name,
-      partitionCount: topics.findByLog(id)!.topic.logIds.length,
-      hasGaps: logs.mayHaveGaps(id),
-    });
-    if (feature !== undefined) return feature;
-  }
-  return undefined;
 }
 
 /** Returns the feature that a use of a name needs, if any. */

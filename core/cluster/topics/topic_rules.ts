@@ -2,7 +2,6 @@
  * The rules for the commands that concern a topic. The leader checks a command
  * before it proposes it, and every replica checks it again when it is applied,
  * so that it changes either all logs of a topic or none. The rules are permanent.
- * name_features.ts has further rules for feature levels below 7.
  */
 import { DEFAULT_LOG_ID, type LogId } from "../../ids.ts";
 import { LABEL_CHARS_MAX, LOG_LABELS_MAX } from "../../limits.ts";
@@ -259,7 +258,7 @@ function checkConfiguration(
 
 /**
  * Returns the part of a topic's change that applies to one of its logs. A log
- * that was never compacted is not marked "off", which would bar older clients.
+ * that was never compacted is not marked "off", which would allow gaps in it.
  */
 export function adaptChange(change: LogChange, log: LogSettings): LogChange {
   const { mode } = COMPACTION_LABELS;

@@ -15,6 +15,7 @@
 import { assert } from "../../assert.ts";
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../ids.ts";
+import type { Rules } from "../../migration/rules.ts";
 import { collectInSteps, sortInSteps, type Steps } from "../../timing/steps.ts";
 import {
   findDeletedOrRenamedLog,
@@ -67,7 +68,7 @@ export interface Partition {
 export interface TopicDependencies {
   readonly logs: Logs;
   readonly queues: Pick<Queues, "listByLog" | "values">;
-  readonly features: { readonly level: number };
+  readonly rules: Rules;
 }
 
 const NO_CONFIGS: TopicConfigs = new Map();
@@ -90,10 +91,7 @@ export class Topics implements TableSection {
     this.#logs = sections.logs;
   }
 
-  /**
-   * The time at which a topic was last deleted or renamed, or 0 if none was.
-   * Changes below the feature level of topics are not recorded.
-   */
+  /** The time at which a topic was last deleted or renamed, or 0 if none is recorded. */
   get lastDeletionMs(): number {
     return this.#lastDeletionMs;
   }
@@ -143,8 +141,8 @@ export class Topics implements TableSection {
    * the number of logs, whose limit the leader may raise before it proposes the command.
    */
   check(command: TopicCommand): Rejection | undefined {
-    const { logs, queues, features } = this.#sections;
-    return checkTopicCommand({ logs, queues, features, topics: this }, command);
+    const { logs, queues, rules } = this.#sections;
+    return checkTopicCommand({ logs, queues, rules, topics: this }, command);
   }
 
   /** Returns the logs that a command of any section is about to delete or rename, and their hidden logs. */

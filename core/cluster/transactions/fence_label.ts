@@ -3,13 +3,12 @@
  * after history may have been lost. Any code that gives up history requests the
  * fence, and the leader carries it out (net/service/kafka/transactions/recovery_fence.ts).
  *
- * The state is a label of the default log, so it needs no feature level. Its value
+ * The state is a label of the default log. Its value
  * is "requested", or "TERM:MILLISECONDS" after a fence. The format is permanent.
  */
 import { ProglogError } from "../../errors.ts";
 import { DEFAULT_LOG_ID } from "../../ids.ts";
 import { createLabelCommand } from "../features/feature_state.ts";
-import { checkLabelChange } from "../logs/log_settings.ts";
 import type { Logs } from "../logs/logs.ts";
 import type { Command, CommandResult } from "../replicated_state.ts";
 import { LOG_SETTINGS } from "../logs/setting_table.ts";
@@ -42,7 +41,7 @@ export function createFenceRequest(): Command {
   return createLabelCommand(LABEL, REQUESTED);
 }
 
-/** Requests a fence on the leader. Rejects if the default log has no room for the label. */
+/** Requests a fence on the leader. Rejects if the command fails. */
 export async function proposeFence(
   leader: { execute(command: Command): Promise<CommandResult> },
 ): Promise<void> {
@@ -50,14 +49,8 @@ export async function proposeFence(
   if (result.ok) return;
   throw new ProglogError(
     result.reason,
-    `Cannot fence the transactional IDs: that needs a label of topic "default". ${result.message}`,
+    `Cannot fence the transactional IDs: ${result.message}`,
   );
-}
-
-/** Reports whether the label limits admit the request of a fence. */
-export function canRequestFence(logs: Logs): boolean {
-  const change = { labels: new Map([[LABEL, REQUESTED]]) };
-  return checkLabelChange(logs, { id: DEFAULT_LOG_ID, change }) === undefined;
 }
 
 /** Returns the command that records a completed fence. */

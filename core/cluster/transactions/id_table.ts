@@ -11,7 +11,6 @@ import {
 } from "../../collections/linked_map.ts";
 import { OWNER_SHARE } from "../groups/consumer_group_quota.ts";
 import { SubjectCounts } from "../subject_counts.ts";
-import type { EvictionBound } from "../tables.ts";
 import { CompactIds } from "./compact_ids.ts";
 import type { IdleId, Range, Transaction } from "./types.ts";
 
@@ -37,17 +36,6 @@ export class IdTable {
   readonly #idle = new LinkedSet<MutableTransaction>({ reinsertsKeys: true });
   readonly #idleByOwner = new Map<string, LinkedSet<MutableTransaction>>();
   readonly #counts = new SubjectCounts();
-  #evictions = 0;
-
-  /** The usage of the limit on IDs. */
-  get bound(): EvictionBound {
-    return {
-      name: "transactional_ids",
-      used: this.#byId.size,
-      limit: TRANSACTIONAL_ID_COUNT_MAX,
-      evictions: this.#evictions,
-    };
-  }
 
   /** All entries by transactional ID. */
   get byId(): ReadonlyMap<string, MutableTransaction> {
@@ -153,7 +141,6 @@ export class IdTable {
     if (!hasFullShare && this.#byId.size < TRANSACTIONAL_ID_COUNT_MAX) return;
     const [oldest] = hasFullShare ? this.#idleByOwner.get(owner)! : this.#idle;
     this.delete(oldest!);
-    this.#evictions += 1;
   }
 
   /** Sets the state of an ID, and makes it the most recently used one. */

@@ -44,11 +44,11 @@ import {
   TRANSACTIONAL_ID_BYTES_MAX,
 } from "../../limits.ts";
 import type { ReadonlyLinkedSet } from "../../collections/linked_map.ts";
+import type { Rules } from "../../migration/rules.ts";
 import type { Steps } from "../../timing/steps.ts";
 import { ALLOW_GAPS } from "../logs/compaction_settings.ts";
 import type { GroupCommit } from "../groups/consumer_group_codec.ts";
 import type { ConsumerGroups } from "../groups/consumer_groups.ts";
-import { FEATURES } from "../features/feature_levels.ts";
 import {
   applyLogChange,
   checkLabelChange,
@@ -106,7 +106,7 @@ interface Opening {
 /** The sections that the transactions depend on. */
 export interface TransactionsParts {
   readonly logs: Logs;
-  readonly features: { readonly level: number };
+  readonly rules: Rules;
   readonly producers: Pick<ProducerTable, "finish" | "finished">;
   readonly consumerGroups: Pick<ConsumerGroups, "checkCommits" | "commitAll">;
 }
@@ -143,9 +143,9 @@ export class Transactions implements TableSection {
     return this.#ids.byId.size;
   }
 
-  /** Whether the feature level allows compacted IDs. Below it, a new ID may evict another. */
+  /** Whether idle IDs are compacted. Otherwise a new ID may evict another. */
   get compactsIds(): boolean {
-    return this.#parts.features.level >= FEATURES.idleTransactionalIds.level;
+    return this.#parts.rules.compactsTransactionalIds;
   }
 
   /** The compacted IDs. */
@@ -159,11 +159,6 @@ export class Transactions implements TableSection {
   /** The idle IDs that are not compacted, least recently used first. */
   get idle(): ReadonlyLinkedSet<Transaction> {
     return this.#ids.idle;
-  }
-
-  /** The usage of the limit on transactional IDs. */
-  get bound(): IdTable["bound"] {
-    return this.#ids.bound;
   }
 
   /** The IDs that are not compacted, in no particular order. */
@@ -580,7 +575,7 @@ export class Transactions implements TableSection {
         this.#ranges.addAborted(logId, ranges);
       }
     }
-    if (this.#parts.features.level >= FEATURES.finishedProducers.level) {
+    if (this.#parts.rules.finishesProducers) {
       for (const logId of transaction.ranges.keys()) {
         this.#parts.producers.finish(
           producerKey(logId, transaction.producerId),

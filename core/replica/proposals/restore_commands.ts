@@ -2,10 +2,7 @@
  * Executes the commands of a restore on the leader, one at a time, so that the state
  * that it checks is the one that the command installs.
  */
-import { completeUploadedState } from "../../cluster/backup/backup_state.ts";
-import { createPinCommand } from "../../cluster/features/feature_state.ts";
 import type { Command, CommandResult } from "../../cluster/replicated_state.ts";
-import { createPartCommands } from "../../cluster/restore_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { ProglogError, withOutcome } from "../../errors.ts";
 import type { Term } from "../../ids.ts";
@@ -43,11 +40,9 @@ export class RestoreCommands {
     if (preview === undefined) return await proposals.execute(command);
     if ("ok" in preview) return preview;
     const backup = sections.createEmpty();
-    const missingBytes = completeUploadedState(backup, preview.state);
-    const { pin } = sections.features;
-    if (pin !== undefined && backup.features.pin !== pin) {
-      throw pinLossError(pin);
-    }
+    backup.reset(preview.state);
+    if (backup.restored.attachment.length > 0) throw attachmentError();
+    if (backup.features.pin !== sections.features.pin) throw pinChangeError();
     const installsAccess = backup.access.revision > 0 &&
       sections.access.revision === 0;
     // Anyone could otherwise store a credential that becomes valid when TLS is enabled.
@@ -57,20 +52,7 @@ export class RestoreCommands {
         "Cannot restore the backup: it contains access, which an agent with --insecure cannot enforce; run the agent with TLS, or restore the topics with --topic",
       );
     }
-    const parts = createPartCommands(missingBytes, {
-      backup: sections.restored.backup,
-      position: preview.state.length,
-    });
-    for (const part of parts) {
-      const result = await proposals.execute(part);
-      if (!result.ok) return result;
-    }
-    const result = await proposals.execute(command);
-    // Older clients send the pin of the cluster from which they took the backup.
-    if (sections.features.pin !== pin) {
-      await proposals.execute(createPinCommand(pin));
-    }
-    return result;
+    return await proposals.execute(command);
   }
 
   /**
@@ -115,13 +97,20 @@ export class RestoreCommands {
   }
 }
 
-/**
- * Returns the error for a restore that would remove the pin. Older clients send
- * the backup's state without the target cluster's pin.
- */
-function pinLossError(pin: number): ProglogError {
+/** Returns the error for a state that lacks the sections in its attachment. */
+function attachmentError(): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Cannot restore the backup: that would remove the pin at feature level ${pin}; restore it with the CLI of version 0.3.0 or later`,
+    "Cannot restore the backup: this client has not read all of its state; upgrade the CLI to the release of the agents",
+    { details: { kind: "client_too_old" } },
+  );
+}
+
+/** Returns the error for a state into which the client has not copied the cluster's pin. */
+function pinChangeError(): ProglogError {
+  return new ProglogError(
+    "conflict",
+    "Cannot restore the backup: that would change the pin of the feature level; run the restore again, with the CLI of the agents' release",
+    { details: { kind: "restore" } },
   );
 }

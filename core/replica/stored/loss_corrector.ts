@@ -9,7 +9,6 @@
  */
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { CursorState } from "../../cluster/cursors/cursors.ts";
-import { FEATURES } from "../../cluster/features/feature_levels.ts";
 import { describeCursor } from "../../cluster/lost_effects/cursor_inference.ts";
 import { DoubtfulRecords } from "../../cluster/lost_effects/doubtful_records.ts";
 import {
@@ -156,7 +155,7 @@ export class LossCorrector implements ReplayObserver {
         this.#finish(base.sections, replay);
         this.#checkRecords(doubtful);
         this.#preserveApplied(base.sections);
-        this.#correctAccess(base.sections, replay.sections);
+        this.#checkAccess(replay.sections);
         return this.#checkCursors(base.sections, replay.sections);
       }
       if (pass === PASSES_MAX) throw uncorrectableError(corrections);
@@ -201,7 +200,27 @@ export class LossCorrector implements ReplayObserver {
     await replay.advanceGradually(this.#parts, this.#range.to);
     return {
       replay,
-      corrections: [...corrections.values(), ...this.#findFailedWrites(replay)],
+      corrections: [
+        ...this.#findLostRaise(replay),
+        ...corrections.values(),
+        ...this.#findFailedWrites(replay),
+      ],
+    };
+  }
+
+  /**
+   * Yields the raise of the feature level if a lost entry held it. The entries after the
+   * base would otherwise replay by other rules than those by which they were applied.
+   */
+  *#findLostRaise(
+    { sections, hasStoppedAtDamage }: Replay,
+  ): Generator<IndexedCorrection> {
+    const applied = this.#parts.sections.features.current;
+    if (hasStoppedAtDamage || sections.features.level >= applied.level) return;
+    yield {
+      subject: "the feature level",
+      index: this.#range.to,
+      apply: ({ features }) => features.raiseTo(applied),
     };
   }
 
@@ -230,7 +249,7 @@ export class LossCorrector implements ReplayObserver {
   #finish(base: Sections, { sections: end, hasStoppedAtDamage }: Replay): void {
     if (!hasStoppedAtDamage) this.#restoreOffsets(base, end);
     this.#needsFence &&= end.transactions.isInUse ||
-      end.features.level >= FEATURES.transactions.level;
+      end.rules.mayHaveTransactions;
     if (this.#needsFence) requestFence(base.logs);
   }
 
@@ -243,21 +262,12 @@ export class LossCorrector implements ReplayObserver {
     }
   }
 
-  /** Raises the level that the access section needs, and warns if a change may be lost. */
-  #correctAccess(base: Sections, end: Sections): void {
-    if (this.#cursorsAtLoss === undefined) return;
-    const { access, features, isSuspended } = this.#parts.sections;
+  /** Warns if a change of access may be lost. */
+  #checkAccess(end: Sections): void {
+    const { access, rules, isSuspended } = this.#parts.sections;
+    if (this.#cursorsAtLoss === undefined || !isSuspended) return;
     const isInUse = access.revision > 0 || end.access.revision > 0;
-    if (isInUse && end.features.level < FEATURES.access.level) {
-      base.features.raiseTo(FEATURES.access);
-    }
-    const isGrantsOnly = access.isGrantsOnly || end.access.isGrantsOnly;
-    if (isGrantsOnly && end.features.level < FEATURES.grantsOnly.level) {
-      base.features.raiseTo(FEATURES.grantsOnly);
-    }
-    if (!isSuspended || (!isInUse && features.level < FEATURES.access.level)) {
-      return;
-    }
+    if (!isInUse && !rules.mayHaveAccess) return;
     const [from, to] = [this.#period.fromMs, this.#period.toMs].map((timeMs) =>
       timeMs === Infinity ? "now" : formatIsoTime(timeMs)
     );

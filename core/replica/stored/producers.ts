@@ -141,12 +141,6 @@ export class Producers {
     }
     const last = lastMark ?? committed?.recentRequests.at(-1);
     if (last === undefined || epoch !== latestEpoch) {
-      const duplicate = findCommitted(this.#table.findDisplaced(key), {
-        epoch,
-        sequence,
-        count,
-      });
-      if (duplicate !== undefined) return duplicate;
       if (sequence === 1) return NEW_REQUEST;
       const mayBeForgotten = last === undefined &&
         (countsRecords?.issuedAtMs ?? Infinity) <=

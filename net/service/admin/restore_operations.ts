@@ -3,14 +3,12 @@
  * idempotent: records that the log already has are not appended again. Outside such a
  * restore, `appendRecords` takes the job entries of a topic that is being restored.
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import {
   encodeRestoreCommand,
   type RestoreCommand,
 } from "../../../core/cluster/restore_state.ts";
 import {
-  canRequestFence,
-  createFenceRequest,
+  proposeFence,
 } from "../../../core/cluster/transactions/fence_label.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -25,19 +23,17 @@ import {
 } from "../requests/dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { type RunProposal, toRunProposals } from "../records/sparse_append.ts";
-import type { ServedLog } from "../replica.ts";
+import {
+  executeCommand,
+  type GroupReplica,
+  type ServedLog,
+} from "../replica.ts";
 import type { Call } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
 import {
   authorizeRestoredRecords,
   checkNoneDenied,
 } from "../access/rules/indirect_access.ts";
-import {
-  executeChange,
-  raiseForRequest,
-  type RequestScope,
-} from "../requests/level_raise.ts";
-import { findDeclinedRaise } from "../../../core/cluster/features/level_raise.ts";
 import { isTopicRestore, restoreJobEntries } from "./restore_job_entries.ts";
 import { RESTORE } from "../../../core/cluster/section_tags.ts";
 
@@ -75,15 +71,15 @@ export function restoreOperations(dispatcher: Dispatcher): RestoreOperations {
     loadState: dispatcher.onLeader({
       ...spec,
       method: method.loadState,
-      execute: ({ replica }, call, { backupId: backup, position, bytes }) =>
-        execute({ replica, call }, { kind: "part", backup, position, bytes }),
+      execute: ({ replica }, _call, { backupId: backup, position, bytes }) =>
+        execute(replica, { kind: "part", backup, position, bytes }),
     }),
     begin: dispatcher.onLeader({
       ...spec,
       method: method.beginRestore,
       isAudited: always,
-      execute: ({ replica }, call, { backupId: backup, epochsBefore }) =>
-        execute({ replica, call }, { kind: "begin", backup, epochsBefore }),
+      execute: ({ replica }, _call, { backupId: backup, epochsBefore }) =>
+        execute(replica, { kind: "begin", backup, epochsBefore }),
     }),
     appendRecords: dispatcher.onLeader({
       ...spec,
@@ -94,47 +90,29 @@ export function restoreOperations(dispatcher: Dispatcher): RestoreOperations {
       ...spec,
       method: method.endRestore,
       isAudited: always,
-      execute: ({ replica }, call, { backupId }) =>
-        endRestore({ replica, call }, backupId),
+      execute: ({ replica }, _call, { backupId }) =>
+        endRestore(replica, backupId),
     }),
   };
 }
 
 async function execute(
-  scope: RequestScope,
+  replica: GroupReplica,
   command: RestoreCommand,
 ): Promise<Record<never, never>> {
   const bytes = encodeRestoreCommand(command);
-  await executeChange(scope, { section: RESTORE, bytes });
-  if (command.kind === "end") await scope.replica.restoredLogs.check();
+  await executeCommand(replica, { section: RESTORE, bytes });
+  if (command.kind === "end") await replica.restoredLogs.check();
   return {};
 }
 
 /** Ends a restore, after which no earlier transactional producer may continue. */
 async function endRestore(
-  scope: RequestScope,
+  replica: GroupReplica,
   backup: string,
 ): Promise<Record<never, never>> {
-  const { replica } = scope;
-  if (replica.restored.isInProgress) {
-    if (!canRequestFence(replica.logs)) {
-      // From this level on, the label limits do not apply to the fence and the pause.
-      await raiseForRequest(scope, FEATURES.recoveryGuards).catch(
-        (error) => {
-          if (!isProglogError(error) || findDeclinedRaise(error)) throw error;
-        },
-      );
-    }
-    const result = await replica.execute(createFenceRequest());
-    // A pin or an older member may leave no room. That is safe if no ID exists.
-    if (!result.ok && replica.transactions.isInUse) {
-      throw new ProglogError(
-        result.reason,
-        `Cannot fence the transactional IDs: remove labels from topic "default" or allow feature level ${FEATURES.recoveryGuards.level}, and repeat the restore. ${result.message}`,
-      );
-    }
-  }
-  return await execute(scope, { kind: "end", backup });
+  if (replica.restored.isInProgress) await proposeFence(replica);
+  return await execute(replica, { kind: "end", backup });
 }
 
 async function restoreRecords(

@@ -1,6 +1,6 @@
 /** Checks the source of the sections, because a test cannot enumerate private fields. */
 import assert from "node:assert/strict";
-import { Sections } from "../../../core/cluster/sections.ts";
+import { createSections } from "../../support/sections.ts";
 
 /** The fields that `adopt` need not mention, apart from the constructor's arguments. */
 const LOCAL_FIELDS: Record<string, readonly string[]> = {
@@ -12,7 +12,7 @@ const LOCAL_FIELDS: Record<string, readonly string[]> = {
 };
 
 Deno.test("TableSection.adopt() handles every field of every section", () => {
-  const sections = new Sections({});
+  const sections = createSections();
   const missing: string[] = [];
   let fieldCount = 0;
   for (let tag = 1; tag <= 255; tag++) {

@@ -3,14 +3,13 @@ import {
   decodeAtomicResult,
   encodeAtomicCommand,
 } from "../../../core/cluster/atomic_writes/commands.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import {
   loadSection,
   toSectionBytes,
 } from "../../../core/cluster/section_codec.ts";
-import { Sections } from "../../../core/cluster/sections.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
 import { ATOMIC_WRITES } from "../../../core/cluster/section_tags.ts";
+import { createSections } from "../../support/sections.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -23,7 +22,7 @@ function toKey(producer: number) {
  * that a snapshot of the state still has.
  */
 function findOldestKept({ count, intervalMs, errorBytes }): number {
-  const sections = new Sections({});
+  const sections = createSections();
   const error = new Uint8Array(errorBytes);
   const producers = Array.from({ length: count }, (_, n) => n + 1);
   for (const n of producers) {
@@ -52,16 +51,8 @@ Deno.test("AtomicWrites evicts nothing when the clock jumps", () => {
   );
 });
 
-Deno.test("AtomicWrites evicts the oldest results beyond 8 MiB below level 10", () => {
-  assert.equal(
-    findOldestKept({ count: 10, intervalMs: 1, errorBytes: 1_000_000 }),
-    3,
-  );
-});
-
-Deno.test("AtomicWrites discards large results but keeps their requests from level 10", () => {
-  const sections = new Sections({});
-  sections.features.raiseTo(FEATURES.producerFences);
+Deno.test("AtomicWrites discards large results but keeps their requests", () => {
+  const sections = createSections();
   const error = new Uint8Array(1_000_000);
   const execute = (n: number) => {
     const bytes = encodeAtomicCommand({ kind: "reject", ...toKey(n), error });

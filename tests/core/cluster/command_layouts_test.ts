@@ -40,7 +40,6 @@ import {
   loadSection,
   toSectionBytes,
 } from "../../../core/cluster/section_codec.ts";
-import { Sections } from "../../../core/cluster/sections.ts";
 import {
   decodeStorageCommand,
   encodeStorageCommand,
@@ -53,6 +52,7 @@ import {
 import { type LogId, logIndex } from "../../../core/ids.ts";
 import { finishSteps } from "../../../core/timing/steps.ts";
 import { TOPICS } from "../../../core/cluster/section_tags.ts";
+import { createSections } from "../../support/sections.ts";
 
 const id = 300 as LogId;
 const logIds = [id, 301 as LogId, 500 as LogId];
@@ -239,11 +239,10 @@ testLayout(encodeGroupCommand, decodeGroupCommand, [
     kind: "commit",
     commits: [{
       group,
-      offsets: [{ logId: id, offset: 5, metadata: "m" }, {
-        logId: id,
-        offset: -6,
-        metadata: "",
-      }],
+      offsets: [
+        { logId: id, offset: 5, metadata: "m" },
+        { logId: id, offset: -6, metadata: "" },
+      ],
     }],
   }],
   ["02f1020304050809", { kind: "part", ...part }],
@@ -283,7 +282,7 @@ const encodeGroups = ({ groups, upload }) => {
   return writer.finish();
 };
 const decodeGroups = (bytes: Uint8Array) => {
-  const { consumerGroups } = new Sections({});
+  const { consumerGroups } = createSections();
   loadSection(consumerGroups, bytes);
   const reader = new ByteReader(toSectionBytes(consumerGroups), "the groups");
   const groups = Array.from(

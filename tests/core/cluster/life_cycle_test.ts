@@ -3,8 +3,6 @@
  * both the section's sample and its declaration.
  */
 import assert from "node:assert/strict";
-import { reduceToBackup } from "../../../core/cluster/backup/backup_state.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
 import { toSectionBytes } from "../../../core/cluster/section_codec.ts";
 import { SECTIONS } from "../../../core/cluster/section_table.ts";
@@ -196,21 +194,20 @@ for (const definition of SECTIONS) {
 Deno.test("Sections.apply() runs no deletion hook for a log that still exists", () => {
   const history = populate(tags.CURSORS);
   SAMPLES[tags.CURSORS].add(history, DEFAULT_LOG_ID);
-  const commands = [{ kind: "delete", id: DEFAULT_LOG_ID }, {
-    kind: "rename",
-    id: KEPT,
-    name: "renamed",
-  }];
+  const commands = [
+    { kind: "delete", id: DEFAULT_LOG_ID },
+    { kind: "rename", id: KEPT, name: "renamed" },
+  ];
   for (const bytes of commands.map(encodeLogCommand)) {
     history.sections.apply(commandEntry(100, { section: tags.LOGS, bytes }));
   }
   assert.equal(history.sections.cursors.size, 3);
 });
 
-Deno.test("reduceToBackup() does not raise the level for the producers of open transactions", () => {
+Deno.test("Sections.retainLogs() drops the histories of the producers that it aborts", () => {
   const history = new History();
   history.createLogs();
   writeTransaction(history, KEPT);
-  reduceToBackup(history.sections, () => true);
-  assert.equal(history.sections.features.level, FEATURES.transactions.level);
+  history.sections.retainLogs(() => true);
+  assert.equal(toSectionBytes(history.sections.producers.finished).length, 0);
 });

@@ -10,9 +10,7 @@ import {
 } from "../../../core/cluster/atomic_writes/commands.ts";
 import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
 import {
-  FEATURES,
-  getLevelVersion,
-  SUPPORTED_LEVEL,
+  CURRENT_LEVEL,
 } from "../../../core/cluster/features/feature_levels.ts";
 import { createRaiseLevelCommand } from "../../../core/cluster/features/feature_state.ts";
 import { encodeGroupCommand } from "../../../core/cluster/groups/consumer_group_codec.ts";
@@ -45,10 +43,8 @@ export const GONE = 3 as LogId;
 export const LATE = 4 as LogId;
 const LOG_IDS = [KEPT, GONE, LATE];
 
-/** The real features, and a fictional level for each log. */
-export const OPTIONS = {
-  features: [...Object.values(FEATURES), ...LOG_IDS.map(getFutureFeature)],
-};
+/** A simulated release that supports a fictional level for each log. */
+export const OPTIONS = { supported: getFutureLevel(LATE) };
 
 /** A sequence of entries, and the state that results from it. */
 export class History {
@@ -56,7 +52,7 @@ export class History {
   readonly entries: CommittedEntry[] = [];
 
   constructor() {
-    this.execute(createRaiseLevelCommand(getLevelVersion(SUPPORTED_LEVEL)));
+    this.execute(createRaiseLevelCommand(CURRENT_LEVEL));
   }
 
   /** Creates the three logs, unless they exist. */
@@ -193,9 +189,10 @@ export const SAMPLES: Record<number, Sample> = {
     survivesDeletion: true,
     backedUp: "all",
     isAddedAfterDamage: true,
+    isCorrected: true,
     add: (history, id) =>
-      history.execute(createRaiseLevelCommand(getFutureFeature(id))),
-    has: ({ features }, id) => features.level >= getFutureFeature(id).level,
+      history.execute(createRaiseLevelCommand(getFutureLevel(id))),
+    has: ({ features }, id) => features.level >= getFutureLevel(id).level,
   },
   [tags.STORAGE]: {
     ...OF_LOG,
@@ -274,7 +271,7 @@ export const SAMPLES: Record<number, Sample> = {
     survivesDeletion: true,
     add: writeAtomically,
     has: ({ idempotencyKeys }, id) =>
-      idempotencyKeys.findResult(getKey(id)) !== undefined,
+      idempotencyKeys.find(getKey(id).digest) !== undefined,
   },
   [tags.QUEUE_PAUSES]: {
     ...OF_LOG,
@@ -394,8 +391,8 @@ export function writeTransaction(history: History, logId: LogId): void {
   history.append(logId);
 }
 
-function getFutureFeature(logId: LogId) {
-  return { level: 100 + logId, version: "9.0.0", name: "a future feature" };
+function getFutureLevel(logId: LogId) {
+  return { level: 100 + logId, version: "9.0.0" };
 }
 
 function cursor(history: History, command): void {

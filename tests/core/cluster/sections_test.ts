@@ -9,12 +9,13 @@ import type {
   CommittedEntry,
 } from "../../../core/cluster/replicated_state.ts";
 import { producerKey } from "../../../core/cluster/producers/producer_table.ts";
-import { Sections } from "../../../core/cluster/sections.ts";
+import type { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, logIndex, NO_LOG, term } from "../../../core/ids.ts";
 import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
 import { isReadable } from "../../support/readable_state.ts";
 import { REGISTER, registerSection } from "../../support/register_section.ts";
+import { createSections } from "../../support/sections.ts";
 
 const KEY = producerKey(DEFAULT_LOG_ID, 5n);
 const WITH_REGISTER = { sections: [registerSection()] };
@@ -44,7 +45,7 @@ function entry(index: number, command?: Command): CommittedEntry {
 }
 
 function filled(): Sections {
-  const sections = new Sections(WITH_REGISTER);
+  const sections = createSections(WITH_REGISTER);
   sections.apply(entry(1));
   sections.apply(entry(2, { section: REGISTER, bytes: new Uint8Array([7]) }));
   return sections;
@@ -68,7 +69,7 @@ Deno.test("apply() and reset() reject an unknown section", () => {
   const isUnknownSectionError = (error: unknown) =>
     isProglogError(error, "invalid_argument") &&
     error.details["section"] === REGISTER;
-  const older = new Sections({});
+  const older = createSections();
   assert.throws(() => older.reset(filled().encode()), isUnknownSectionError);
   const command = { section: REGISTER, bytes: new Uint8Array(1) };
   assert.throws(() => older.apply(entry(1, command)), isUnknownSectionError);
@@ -95,16 +96,16 @@ Deno.test("suspend() skips commands but still tracks producers, until reset()", 
 
 Deno.test("reset() returns a missing section to its initial state", () => {
   const sections = filled();
-  sections.reset(new Sections({}).encode());
+  sections.reset(createSections().encode());
   assert.deepEqual(
     sections.encode(),
-    new Sections(WITH_REGISTER).encode(),
+    createSections(WITH_REGISTER).encode(),
   );
 });
 
 Deno.test("reset() round-trips encode() and rejects truncation within a section", () => {
   const bytes = filled().encode();
-  const restored = new Sections(WITH_REGISTER);
+  const restored = createSections(WITH_REGISTER);
   restored.reset(bytes);
   assert.deepEqual(restored.encode(), bytes);
   for (let end = 1; end < bytes.length; end++) {
@@ -124,10 +125,10 @@ Deno.test("reset() rejects or accepts a damaged byte without crashing", () => {
     damaged[at] = (damaged[at] ?? 0) ^ 0x40;
     // This only checks that no assertion fails. Detecting damage is the job of
     // the file's checksum.
-    isReadable(new Sections(WITH_REGISTER), damaged);
+    isReadable(createSections(WITH_REGISTER), damaged);
   }
   const twice = new Uint8Array([...bytes, ...bytes]);
-  assert.equal(isReadable(new Sections(WITH_REGISTER), twice), false);
+  assert.equal(isReadable(createSections(WITH_REGISTER), twice), false);
 });
 
 Deno.test("decodeCommand() round-trips encodeCommand() and rejects malformed input", () => {

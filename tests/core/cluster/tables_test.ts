@@ -3,10 +3,8 @@ import assert from "node:assert/strict";
 import { decodeBackupState } from "../../../core/cluster/backup/backup_state.ts";
 import { encodeGroupCommand } from "../../../core/cluster/groups/consumer_group_codec.ts";
 import { encodeCursorCommand } from "../../../core/cluster/cursors/cursor_commands.ts";
-import { getLevelVersion } from "../../../core/cluster/features/feature_levels.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queues/queue_commands.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
-import { Sections } from "../../../core/cluster/sections.ts";
 import { type CommandTable, fitsTable } from "../../../core/cluster/tables.ts";
 import { encodeTopicCommand } from "../../../core/cluster/topics/topic_commands.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
@@ -17,6 +15,7 @@ import {
   QUEUES,
 } from "../../../core/cluster/section_tags.ts";
 import { scale } from "../../support/scale.ts";
+import { createSections } from "../../support/sections.ts";
 
 const POSITION = { logId: DEFAULT_LOG_ID, offset: 0 };
 
@@ -47,7 +46,7 @@ const ROWS: readonly (readonly [
   ],
   [
     "queues",
-    1_000,
+    20_000,
     (entry) => ({
       section: QUEUES,
       bytes: encodeQueueCommand({ kind: "open", ...POSITION, ...entry }),
@@ -66,28 +65,24 @@ const ROWS: readonly (readonly [
 ];
 
 for (const [table, limit, create] of ROWS) {
-  if (limit > scale({ small: 1_000, full: Infinity })) continue;
-  Deno.test(`Sections holds a quarter more ${table} from feature level 7 on`, () => {
-    const sections = new Sections({});
+  if (limit > scale({ small: 20_000, full: Infinity })) continue;
+  Deno.test(`Sections holds a quarter more ${table} than their limit`, () => {
+    const sections = createSections();
     const state = table === "groups"
       ? sections.consumerGroups
       : sections[table];
     let index = 0;
-    for (const [level, expected] of [[6, limit], [7, 1.25 * limit]]) {
-      sections.features.raiseTo(getLevelVersion(level));
-      for (let size = -1; size < state.size && size < 2 * limit;) {
-        size = state.size;
-        const command = create({
-          name: `n${++index}`,
-          createdBy: `s${index % 20}`,
-        });
-        sections.apply(committedEntry(index, { command }));
-      }
-      assert.equal(sections.getHoldings(table).total, expected);
+    for (let size = -1; size < state.size && size < 2 * limit;) {
+      size = state.size;
+      const command = create({
+        name: `n${++index}`,
+        createdBy: `s${index % 20}`,
+      });
+      sections.apply(committedEntry(index, { command }));
     }
+    assert.equal(sections.getHoldings(table).total, 1.25 * limit);
     const backup = decodeBackupState(sections.encode());
     assert.equal(backup.getHoldings(table).total, 1.25 * limit);
-    assert.equal(backup.features.level, 7);
   });
 }
 

@@ -23,6 +23,8 @@ import {
   readValues,
   ReplicaWorld,
 } from "../replica/support/replica_world.ts";
+import { SUPPORTED_LEVEL } from "../../../core/cluster/features/feature_levels.ts";
+import { getLevelVersion } from "../../../core/migration/levels.ts";
 
 const DATA = "/node";
 const OPTIONS = { directory: groupZeroDirectory(DATA) };
@@ -33,7 +35,9 @@ const VALUES = ["one", "two", "three", "four"];
  * Creates a three-node cluster and kills every node. Node "c" lacks the last
  * record.
  */
-async function lostCluster({ labelCount = 0 } = {}): Promise<ReplicaWorld> {
+async function lostCluster(
+  { labelCount = 0, level = SUPPORTED_LEVEL, isPinned = true } = {},
+): Promise<ReplicaWorld> {
   const world = new ReplicaWorld();
   const ids = ["a", "b", "c"];
   for (const id of ids) {
@@ -41,11 +45,13 @@ async function lostCluster({ labelCount = 0 } = {}): Promise<ReplicaWorld> {
     disk.makeDirectory(DATA);
     const identity = { nodeId: id, clusterId: CLUSTER };
     disk.put(`${DATA}/node`, encodeNodeIdentity(identity));
-    await world.open(id, OPTIONS);
+    await world.open(id, { ...OPTIONS, supported: getLevelVersion(level) });
   }
   for (const id of ids) await world.bootstrap(id, ids);
   const [last = "", ...others] = VALUES.toReversed();
-  await world.time.settled((await world.leader()).replica.featureGate.pin(2));
+  if (isPinned) {
+    await world.time.settled((await world.leader()).replica.levelPin.pin());
+  }
   for (let n = 0; n < labelCount; n++) {
     const { replica } = await world.leader();
     await world.time.settled(replica.execute(createLabelCommand(`l${n}`, "x")));
@@ -120,7 +126,7 @@ Deno.test("forceNewCluster() creates a single-node cluster that keeps all data a
   const up = await world.open("b", { ...OPTIONS, history: "kept" });
   assert.equal(up.isLeader, true);
   assert.deepEqual(readValues(up), VALUES);
-  assert.equal(up.sections.features.pin, 2);
+  assert.equal(up.sections.features.pin, SUPPORTED_LEVEL);
   await world.open("d");
   const member = bootstrapMember("d");
   const change = { kind: "add_learner", member } as const;
@@ -155,13 +161,29 @@ Deno.test("forceNewCluster() can be rerun after a power loss at any step", async
   }
 });
 
-Deno.test("forceNewCluster() requests the fence if the default log has no free label", async () => {
-  const world = await lostCluster({ labelCount: LOG_LABELS_MAX });
+Deno.test("forceNewCluster() raises the level first, so that a full default log has room for the fence", async () => {
+  const world = await lostCluster({
+    labelCount: LOG_LABELS_MAX,
+    level: 9,
+    isPinned: false,
+  });
   const env = createEnvironment(world, "b");
   await forceNewCluster(env, inspectNode(env.disk, DATA));
+  assert.ok(inspectNode(env.disk, DATA).sections.features.isCurrent);
   await world.open("b", OPTIONS);
   const { replica } = await world.leader(["b"]);
   await world.time.run(1_000);
   assert.equal(readFence(replica.sections.logs), "requested");
   await world.stopAll();
+});
+
+Deno.test("forceNewCluster() changes nothing in a cluster that is pinned at a lower level", async () => {
+  const pin = SUPPORTED_LEVEL - 1;
+  const env = createEnvironment(await lostCluster({ level: pin }), "b");
+  const { writeCount } = env.disk;
+  await assert.rejects(forceNewCluster(env, inspectNode(env.disk, DATA)), {
+    code: "invalid_argument",
+    details: { kind: "feature_pinned", pin },
+  });
+  assert.equal(env.disk.writeCount, writeCount);
 });

@@ -12,7 +12,7 @@ const INITIAL_LEVEL_TEST: TestKiller = {
 };
 const BACKUP_STATE_TEST: TestKiller = {
   kind: "test",
-  file: "tests/core/cluster/backup/backup_state_test.ts",
+  file: "tests/core/migration/backup_attachment_test.ts",
 };
 
 export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
@@ -62,10 +62,11 @@ export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
     killers: [INITIAL_LEVEL_TEST],
   },
   {
-    name: "omit_later_sections_from_the_backup_of_an_older_client",
+    name: "ignore_the_attachment_of_a_backup",
     edits: [{
       file: "core/cluster/backup/backup_state.ts",
-      find: "    known.set(RESTORE, yield* encodeSection(restored));\n",
+      find:
+        "    addAttachedSections(sections, decodeAttachment(attachment));\n",
       replace: "",
     }],
     killers: [BACKUP_STATE_TEST],

@@ -28,13 +28,13 @@ export const IMPORT_MUTANTS: readonly Mutant[] = [
   })),
   mutant("leave_the_label_of_a_copy_behind_its_imports", SERVICE, {
     file: "core/cluster/logs/logs.ts",
-    find: "if (imported && this.#tracksImports())",
+    find: "if (imported && this.#getRules().tracksCopyPositions)",
     replace: "if (false)",
   }),
   mutant("advance_the_label_of_a_copy_over_a_produced_record", SERVICE, {
     file: "core/cluster/logs/logs.ts",
-    find: "if (imported && this.#tracksImports())",
-    replace: "if (this.#tracksImports())",
+    find: "if (imported && this.#getRules().tracksCopyPositions)",
+    replace: "if (this.#getRules().tracksCopyPositions)",
   }),
   mutant("keep_a_batch_that_passes_the_end_of_an_import", SERVICE, {
     file: DECODER,

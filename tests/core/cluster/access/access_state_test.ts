@@ -13,16 +13,13 @@ import type {
 } from "../../../../core/cluster/access/types.ts";
 import {
   decodeBackupState,
-  encodeStateForClient,
 } from "../../../../core/cluster/backup/backup_state.ts";
 import {
   loadSection,
   splitSections,
   toSectionBytes,
 } from "../../../../core/cluster/section_codec.ts";
-import { Sections } from "../../../../core/cluster/sections.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
-import { finishSteps } from "../../../../core/timing/steps.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
 import {
   create,
@@ -34,6 +31,7 @@ import {
   user,
 } from "./entries.ts";
 import { ACCESS } from "../../../../core/cluster/section_tags.ts";
+import { createSections } from "../../../support/sections.ts";
 
 const ROLE = { kind: "role", name: "r" } as const;
 const MEMBERSHIP = { kind: "membership", subject: "a", role: "r" } as const;
@@ -90,7 +88,7 @@ function createDraw(seed: number): (bound: number) => number {
 }
 
 Deno.test("AccessState stays absent from the state until a command has an effect", () => {
-  const sections = new Sections({});
+  const sections = createSections();
   assert(execute(sections.access, remove(grant("a", "x"))).ok);
   assert.equal(
     execute(sections.access, put(user("a"), MEMBERSHIP)).details.change,
@@ -202,7 +200,7 @@ Deno.test("AccessState accepts revocations when it is full", () => {
 });
 
 Deno.test("AccessState removes expired tokens by the trusted time", () => {
-  const { access, storage } = new Sections({});
+  const { access, storage } = createSections();
   const wallMs = 30 * DAY_MS;
   const changeAfterJumps = (forward: unknown[]): number => {
     const state = { wallMs, forward, backward: [] };
@@ -268,10 +266,10 @@ Deno.test("AccessState matches a set through random changes, previews and reload
       listed.map(({ resource }) => Number(resource.name)).sort(),
       [...expected].sort(),
     );
-    assert.deepEqual([state.count("grant"), state.usedBytes], [
-      expected.size,
-      64 * expected.size,
-    ]);
+    assert.deepEqual(
+      [state.count("grant"), state.usedBytes],
+      [expected.size, 64 * expected.size],
+    );
   }
 });
 
@@ -332,39 +330,17 @@ Deno.test("AccessState rejects mutated bytes, or accepts them as a state that it
   }
 });
 
-Deno.test("the backup of an older client keeps the access", () => {
-  const sections = new Sections({});
-  sections.access.change(put(...ALL_KINDS));
-  for (const clientLevel of [1, 5, 11]) {
-    const bytes = finishSteps(encodeStateForClient(sections.encode(), {
-      clusterLevel: 12,
-      clientLevel,
-    }));
-    assert.equal(splitSections(bytes).has(ACCESS), false);
-    const { access, features } = decodeBackupState(bytes);
-    assert.deepEqual([listAll(access), features.level], [ALL_KINDS, 12]);
-  }
+Deno.test("a backup keeps the access and its setting, unless it omits a log", () => {
+  const sections = createSections();
+  sections.access.change(put(...ALL_KINDS, GRANTS_ONLY));
+  const { access } = decodeBackupState(sections.encode());
+  assert.deepEqual(listAll(access), [...ALL_KINDS, GRANTS_ONLY]);
   sections.retainLogs(() => false);
   assert.equal(sections.access.revision, 0);
 });
 
-Deno.test("a backup keeps a setting, and hides it from older clients", () => {
-  const sections = new Sections({});
-  sections.access.change(put(...ALL_KINDS, GRANTS_ONLY));
-  for (const clientLevel of [11, 13, 14]) {
-    const levels = { clusterLevel: 14, clientLevel, isGrantsOnly: true };
-    const bytes = finishSteps(encodeStateForClient(sections.encode(), levels));
-    assert.equal(splitSections(bytes).has(ACCESS), clientLevel === 14);
-    const { access, features } = decodeBackupState(bytes);
-    assert.deepEqual([listAll(access), features.level], [[
-      ...ALL_KINDS,
-      GRANTS_ONLY,
-    ], 14]);
-  }
-});
-
 Deno.test("replays reuse the decoded entries only for equal bytes", () => {
-  const sections = new Sections({});
+  const sections = createSections();
   const replay = (bytes: Uint8Array): AccessState => {
     const { access } = sections.createEmpty();
     loadSection(access, bytes);

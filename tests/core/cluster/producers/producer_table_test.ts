@@ -98,11 +98,12 @@ Deno.test("ProducerTable evicts the least recently used producers when it is ful
   assert.deepEqual(entries.known(), [1, 147, 148, 149, 150]);
 });
 
-Deno.test("ProducerTable evicts producers when it has too many requests", () => {
+Deno.test("ProducerTable shortens histories, and evicts no producer, when it has too many requests", () => {
   const entries = new Entries({ ...LIMITS, requestsMax: 10 });
   for (let n = 1; n <= 4; n++) entries.add(START, [1, n], [2, n]);
   for (let n = 1; n <= 3; n++) entries.add(START, [3, n]);
-  assert.deepEqual(entries.known(), [2, 3]);
+  assert.deepEqual(entries.known(), [1, 2, 3]);
+  assert.ok(entries.table.bounds.every(({ used, limit }) => used <= limit));
 });
 
 Deno.test("ProducerTable reaches the same state with and without a snapshot in between", () => {

@@ -12,13 +12,14 @@ import {
 } from "../../../../core/cluster/queues/queue_commands.ts";
 import type { QueueState } from "../../../../core/cluster/queues/queues.ts";
 import type { CommandResult } from "../../../../core/cluster/replicated_state.ts";
-import { Sections } from "../../../../core/cluster/sections.ts";
+import type { Sections } from "../../../../core/cluster/sections.ts";
 import { QUEUE_REASONS_MAX } from "../../../../core/limits.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import { finishSteps } from "../../../../core/timing/steps.ts";
 import { commandEntry } from "../../../support/committed_entry.ts";
 import { fc } from "../../../support/property.ts";
 import { CURSORS, QUEUES } from "../../../../core/cluster/section_tags.ts";
+import { createSections } from "../../../support/sections.ts";
 
 const JOBS = { logId: DEFAULT_LOG_ID, name: "jobs" };
 
@@ -28,7 +29,7 @@ const JOBS = { logId: DEFAULT_LOG_ID, name: "jobs" };
  */
 function createGroup() {
   let index = 0;
-  const sections = new Sections({});
+  const sections = createSections();
   const apply = (section: number, bytes: Uint8Array): CommandResult => {
     const entry = commandEntry(++index, { section, bytes: bytes.slice() });
     return sections.apply(entry) ?? assert.fail("There is no result");
@@ -60,9 +61,10 @@ Deno.test("a queue's cursor advances to the first unfinished job", () => {
   assert.ok(settle({ kind: "done", offset: 1, count: 2 }).ok);
   assert.equal(offset(), 0);
   settle({ kind: "retry", offset: 0, attempts: 1, dueMs: 5_000, reason: "" });
-  assert.deepEqual([...getQueue(sections).failed], [
-    [0, { attempts: 1, dueMs: 5_000, reason: "" }],
-  ]);
+  assert.deepEqual(
+    [...getQueue(sections).failed],
+    [[0, { attempts: 1, dueMs: 5_000, reason: "" }]],
+  );
   settle({ kind: "done", offset: 0, count: 1 });
   assert.equal(offset(), 3);
   assert.equal(getQueue(sections).failed.size, 0);
@@ -154,12 +156,10 @@ Deno.test("a queue counts each deleted job once, and stores a bounded number of 
   const epoch = open();
   const settle = (...outcomes: Outcome[]) =>
     queue({ kind: "settle", ...JOBS, epoch, outcomes });
-  settle({ kind: "done", offset: 2, count: 2 }, {
-    kind: "dead",
-    offset: 5,
-    attempts: 1,
-    reason: "",
-  });
+  settle(
+    { kind: "done", offset: 2, count: 2 },
+    { kind: "dead", offset: 5, attempts: 1, reason: "" },
+  );
   for (let n = 0; n < 2; n++) settle({ kind: "deleted", offset: 0, count: 8 });
   assert.equal(getQueue(sections).deletedCount, 5);
 

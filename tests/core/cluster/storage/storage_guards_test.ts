@@ -1,8 +1,8 @@
 /** Tests that snapshots keep the state that guards deletions. */
 import assert from "node:assert/strict";
-import { Sections } from "../../../../core/cluster/sections.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { committedEntry } from "../../../support/committed_entry.ts";
+import { createSections } from "../../../support/sections.ts";
 
 Deno.test("StorageState encodes the clock and the oldest erasure, with or without a fork", () => {
   const state = {
@@ -11,7 +11,7 @@ Deno.test("StorageState encodes the clock and the oldest erasure, with or withou
     backward: [],
   };
   const oldest = { index: 1, timeMs: 2 };
-  const sections = new Sections({});
+  const sections = createSections();
   let index = 1;
   const execute = (decoded) => {
     sections.apply(

@@ -1,12 +1,11 @@
 /** Tests that replicas enforce the rules of compacted logs in the order of the Raft log. */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
-import { Sections } from "../../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import { commandEntry } from "../../../support/committed_entry.ts";
 import { LOGS, QUEUES } from "../../../../core/cluster/section_tags.ts";
+import { createSections } from "../../../support/sections.ts";
 
 function setLabel(label, value) {
   const change = { labels: new Map([[label, value]]) };
@@ -27,10 +26,9 @@ const QUEUE = {
   }),
 };
 
-/** Applies commands at a feature level, and returns whether each one succeeded. */
-function applyAll(feature, commands) {
-  const sections = new Sections({});
-  sections.features.raiseTo(feature);
+/** Applies commands, and returns whether each one succeeded. */
+function applyAll(commands) {
+  const sections = createSections();
   return commands.map((command, index) =>
     sections.apply(commandEntry(index + 1, command))?.ok
   );
@@ -45,8 +43,6 @@ Deno.test("Sections.apply() rejects the second of two commands that conflict ove
     [COMPACT, setLabel("proglog.compact", "")],
   ];
   for (const commands of conflicts) {
-    assert.deepEqual(applyAll(FEATURES.packs, commands), [true, false]);
-    // Replicas of older versions accept both, and must not diverge.
-    assert.deepEqual(applyAll(FEATURES.jobHistory, commands), [true, true]);
+    assert.deepEqual(applyAll(commands), [true, false]);
   }
 });

@@ -5,7 +5,6 @@ import { collectChunks } from "../../../../core/bytes/byte_steps.ts";
 import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import {
   decodeBackupState,
-  encodeStateForClient,
 } from "../../../../core/cluster/backup/backup_state.ts";
 import { producerKey } from "../../../../core/cluster/producers/producer_table.ts";
 import { CompactIds } from "../../../../core/cluster/transactions/compact_ids.ts";
@@ -106,7 +105,7 @@ Deno.test("CompactIds equals a map under additions, deletions, evictions and res
 });
 
 Deno.test("end confirms only the stored outcome of a compacted ID", () => {
-  const state = new StateMachine(11);
+  const state = new StateMachine();
   const ids = [
     finish(state, "j1"),
     finish(state, "j2", "aborted"),
@@ -131,7 +130,7 @@ Deno.test("end confirms only the stored outcome of a compacted ID", () => {
 });
 
 Deno.test("compact skips an ID that is open or has a new epoch", () => {
-  const state = new StateMachine(11);
+  const state = new StateMachine();
   const ids = [state.init("open"), state.init("replaced")];
   for (const producer of ids) state.add(producer);
   state.init("replaced");
@@ -142,7 +141,7 @@ Deno.test("compact skips an ID that is open or has a new epoch", () => {
 });
 
 Deno.test("init does not share the producer ID of a compacted ID with a recent one", () => {
-  const state = new StateMachine(11);
+  const state = new StateMachine();
   const old = finish(state, "old");
   state.run({ kind: "compact", ids: [old] });
   const recent = state.init("recent", { newProducerId: old.producerId });
@@ -151,32 +150,20 @@ Deno.test("init does not share the producer ID of a compacted ID with a recent o
   assert.deepEqual([state.add(recent), state.transactions.size], ["done", 2]);
 });
 
-Deno.test("A backup by a client of any level keeps compacted IDs, and restarts their idle time", () => {
-  for (const clientLevel of [1, 10, 11]) {
-    const state = new StateMachine(11);
-    const backUp = () =>
-      decodeBackupState(
-        finishSteps(encodeStateForClient(state.sections.encode(), {
-          clusterLevel: 11,
-          clientLevel,
-        })),
-      );
-    const ids = [finish(state, "j1")];
-    assert.equal(backUp().features.level, 9);
-    state.run({ kind: "compact", ids });
-    state.sections.reset(backUp().encode());
-    assert.equal(state.sections.features.level, 11);
-    state.index = 30 * DAY_MS / 1_000;
-    for (const [days, size] of [[23, 1], [29, 1], [31, 0]]) {
-      state.run({ kind: "evict_compacted", idleBeforeMs: days * DAY_MS });
-      state.reload();
-      assert.equal(state.transactions.size, size);
-    }
+Deno.test("A backup keeps compacted IDs, and restarts their idle time", () => {
+  const state = new StateMachine();
+  state.run({ kind: "compact", ids: [finish(state, "j1")] });
+  state.sections.reset(decodeBackupState(state.sections.encode()).encode());
+  state.index = 30 * DAY_MS / 1_000;
+  for (const [days, size] of [[23, 1], [29, 1], [31, 0]]) {
+    state.run({ kind: "evict_compacted", idleBeforeMs: days * DAY_MS });
+    state.reload();
+    assert.equal(state.transactions.size, size);
   }
 });
 
 Deno.test("ProducerTable keeps other producers while finished transactions exceed its limit", () => {
-  const state = new StateMachine(11, {
+  const state = new StateMachine({
     producerLimits: { countMax: 20, requestsMax: 1_000, ageMaxMs: DAY_MS },
   });
   const open = state.init("open");
@@ -200,7 +187,7 @@ Deno.test("ProducerTable keeps other producers while finished transactions excee
 });
 
 Deno.test("end restores an expired epoch only if it aborts", () => {
-  const state = new StateMachine(11);
+  const state = new StateMachine();
   const producer = state.init("t");
   state.add(producer);
   state.run({
@@ -209,14 +196,14 @@ Deno.test("end restores an expired epoch only if it aborts", () => {
     openedIndex: state.index,
     cause: "timeout",
   });
-  assert.deepEqual([state.add(producer), state.end(producer, "committed")], [
-    "fenced",
-    "fenced",
-  ]);
-  assert.deepEqual([state.end(producer, "aborted"), state.add(producer)], [
-    "done",
-    "done",
-  ]);
+  assert.deepEqual(
+    [state.add(producer), state.end(producer, "committed")],
+    ["fenced", "fenced"],
+  );
+  assert.deepEqual(
+    [state.end(producer, "aborted"), state.add(producer)],
+    ["done", "done"],
+  );
 });
 
 Deno.test("CompactIds.fence() applies to an ID that was just looked up", () => {

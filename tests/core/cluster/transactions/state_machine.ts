@@ -1,14 +1,15 @@
 /** Applies transaction commands and batches directly to the replicated state. */
 import assert from "node:assert/strict";
-import { getLevelVersion } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeLogCommand } from "../../../../core/cluster/logs/log_commands.ts";
-import { Sections } from "../../../../core/cluster/sections.ts";
+import { SUPPORTED_LEVEL } from "../../../../core/cluster/features/feature_levels.ts";
+import type { Sections } from "../../../../core/cluster/sections.ts";
 import {
   decodeTransactionResult,
   encodeTransactionCommand,
 } from "../../../../core/cluster/transactions/commands.ts";
 import { committedEntry } from "../../../support/committed_entry.ts";
 import { LOGS } from "../../../../core/cluster/section_tags.ts";
+import { createSectionsAt } from "../../../support/sections.ts";
 
 /** A replicated state with the logs 1 to 3. Entry N has the time N seconds. */
 export class StateMachine {
@@ -16,10 +17,9 @@ export class StateMachine {
   readonly transactions: Sections["transactions"];
   index = 0;
 
-  constructor(level = 9, options = {}) {
-    this.sections = new Sections(options);
+  constructor({ level = SUPPORTED_LEVEL, ...options } = {}) {
+    this.sections = createSectionsAt(level, options);
     this.transactions = this.sections.transactions;
-    this.sections.features.raiseTo(getLevelVersion(level));
     for (const name of ["two", "three"]) {
       this.changeLog({ kind: "create", name, createdBy: "", change: {} });
     }
@@ -80,7 +80,7 @@ export class StateMachine {
         count: 1,
       })),
     });
-    if (this.transactions.compactsIds) this.sections.producers.apply(entry);
+    this.sections.producers.apply(entry);
     this.sections.logs.apply(entry);
     this.transactions.apply(entry);
   }

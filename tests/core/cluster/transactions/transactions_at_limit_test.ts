@@ -3,21 +3,6 @@ import assert from "node:assert/strict";
 import { threadCpuMs } from "../../../support/thread_cpu.ts";
 import { StateMachine } from "./state_machine.ts";
 
-Deno.test("init evicts the oldest idle ID of a subject at its share, or else of all", () => {
-  const state = new StateMachine();
-  const { transactions } = state;
-  state.add(state.init("open", { owner: "a" }));
-  for (const owner of ["b", "a"]) {
-    for (let n = 0; n < 100_000; n++) state.init(`${owner}${n}`, { owner });
-  }
-  const listKept = () =>
-    ["open", "a0", "a1", "b0", "b1"].filter((id) => transactions.get(id));
-  assert.deepEqual(listKept(), ["open", "a1", "b0", "b1"]);
-  state.init("c0", { owner: "c" });
-  assert.deepEqual(listKept(), ["open", "a1", "b1"]);
-  assert.equal(transactions.size, 200_000);
-});
-
 Deno.test("end handles 10,000 interleaved transactions with a million ranges", () => {
   const state = new StateMachine();
   const { transactions } = state;
@@ -41,8 +26,8 @@ Deno.test("end handles 10,000 interleaved transactions with a million ranges", (
   assert(threadCpuMs() - startMs < 15_000);
 });
 
-Deno.test("init evicts no ID from feature level 11", () => {
-  const state = new StateMachine(11);
+Deno.test("init evicts no ID of a subject that holds many", () => {
+  const state = new StateMachine();
   for (let n = 0; n <= 100_000; n++) state.init(`${n}`, { owner: "a" });
   assert.equal(state.transactions.size, 100_001);
 });

@@ -320,23 +320,15 @@ Deno.test("evict removes only idle IDs, and first starts the idle time of restor
   assert.deepEqual(evict(), []);
 });
 
-Deno.test("apply() admits queues and streams on a log with gaps only from level 9", () => {
-  for (const level of [8, 9]) {
-    const state = new StateMachine(level);
-    for (const id of [2, 3]) {
-      assert(setLabels(state, id, { "proglog.compact": "off" }));
-    }
-    assert.equal(openQueue(state, 2), level === 9);
-    assert.equal(
-      setLabels(state, 3, { "stream.type": "text/plain" }),
-      level === 9,
-    );
-    for (const id of [2, 3]) {
-      assert.equal(
-        setLabels(state, id, { "proglog.compact": "on" }),
-        level === 8,
-      );
-    }
+Deno.test("apply() admits queues and streams on a log with gaps, and then refuses compaction", () => {
+  const state = new StateMachine();
+  for (const id of [2, 3]) {
+    assert(setLabels(state, id, { "proglog.compact": "off" }));
+  }
+  assert(openQueue(state, 2));
+  assert(setLabels(state, 3, { "stream.type": "text/plain" }));
+  for (const id of [2, 3]) {
+    assert(!setLabels(state, id, { "proglog.compact": "on" }));
   }
 });
 

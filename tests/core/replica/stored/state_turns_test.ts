@@ -2,10 +2,6 @@
 import assert from "node:assert/strict";
 import { encodeRestorePoint } from "../../../../core/archive/objects.ts";
 import { encodeState } from "../../../../core/cluster/applied_state.ts";
-import {
-  encodeStateForClient,
-  markOpenLogs,
-} from "../../../../core/cluster/backup/backup_state.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import * as limits from "../../../../core/limits.ts";
@@ -119,14 +115,6 @@ Deno.test("Replica does bounded work per turn for snapshots of full tables", asy
     ]);
     assert.ok(state.lastIncluded.index < replica.status().appliedIndex);
     const slicer = new TimeSlicer({ clock: world.time, scheduler: world.time });
-    const levels = {
-      clusterLevel: replica.sections.features.level,
-      clientLevel: 1,
-    };
-    const bytes = await slicer.run(
-      encodeStateForClient(state.sections, levels),
-    );
-    await slicer.run(markOpenLogs(bytes, [DEFAULT_LOG_ID]));
     await slicer.run(encodeRestorePoint({ state, entries: new Uint8Array(0) }));
   });
   const before = replica.status().appliedIndex;

@@ -21,9 +21,8 @@ export const file_proglog_v1_backups: GenFile = /*@__PURE__*/
  */
 export type ReadStateRequest = Message<"proglog.v1.ReadStateRequest"> & {
   /**
-   * The highest feature level whose state the caller can decode. The state of later levels
-   * is sent in a form that the caller can store and restore without decoding it.
-   * Default: 5, or 1 for the clients of 0.1.0 and 0.2.0.
+   * The highest feature level whose state the caller can decode. The call fails with the
+   * kind "client_too_old" if the cluster is at a higher one.
    *
    * @generated from field: uint32 feature_level = 1;
    */

@@ -1,7 +1,6 @@
 /**
- * Decodes the base snapshot of a log in format version 1 and converts it to the
- * current format. This format is never written; only `proglog repair upgrade`
- * reads it.
+ * Decodes the base snapshot of a log in format 1. This format is never written; only
+ * `proglog repair upgrade` reads it.
  *
  *    0  4  magic "pls", version 1
  *    4  4  crc: CRC-32 of bytes 8..end
@@ -17,16 +16,44 @@ import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { byteWindow } from "../bytes/bytes.ts";
 import { crc32 } from "../bytes/crc32.ts";
 import { ProglogError } from "../errors.ts";
-import { DEFAULT_LOG_ID, logIndex, term } from "../ids.ts";
+import {
+  DEFAULT_LOG_ID,
+  type LogIndex,
+  logIndex,
+  type LogPoint,
+  term,
+} from "../ids.ts";
+import type { Configuration } from "../raft/configuration.ts";
 import { decodeConfiguration } from "../raft/configuration_codec.ts";
-import { type AppliedState, SNAPSHOT_REASONS } from "./applied_state.ts";
-import { loadSection } from "./section_codec.ts";
-import { Sections } from "./sections.ts";
 
 const MAGIC_V1 = 0x706c7301;
+/** The reasons for a snapshot, indexed by their stored code. */
+const REASONS = [
+  undefined,
+  "trimmed",
+  "reset",
+  "checkpoint",
+] as const;
 
-/** Decodes a version 1 snapshot file. Throws `corrupt` if it is malformed. */
-export function decodeStateV1(file: Uint8Array, path: string): AppliedState {
+/** The contents of a format 1 snapshot. */
+export interface Format1Snapshot {
+  readonly reason: NonNullable<typeof REASONS[number]>;
+  readonly lastIncluded: LogPoint;
+  readonly configurations: readonly {
+    readonly index: LogIndex;
+    readonly configuration: Configuration;
+  }[];
+  /** The offset of the next record in the only log. */
+  readonly nextOffset: number;
+  /** The producers, in the current encoding of their section. */
+  readonly producers: Uint8Array;
+}
+
+/** Decodes a snapshot file. Throws `corrupt` if it is malformed. */
+export function decodeFormat1Snapshot(
+  file: Uint8Array,
+  path: string,
+): Format1Snapshot {
   const { view } = byteWindow(file);
   const isIntact = file.length >= 8 && view.getUint32(0) === MAGIC_V1 &&
     view.getUint32(4) === crc32(file.subarray(8));
@@ -38,7 +65,7 @@ export function decodeStateV1(file: Uint8Array, path: string): AppliedState {
     );
   }
   const reader = new ByteReader(file.subarray(8), path);
-  const reason = SNAPSHOT_REASONS[reader.u8()] ??
+  const reason = REASONS[reader.u8()] ??
     reader.fail("its reason is unknown");
   reader.raw(3);
   const configurationCount = reader.u32();
@@ -51,15 +78,8 @@ export function decodeStateV1(file: Uint8Array, path: string): AppliedState {
     index: logIndex(reader.u64()),
     configuration: decodeConfiguration(reader.raw(reader.u32())),
   }));
-  const sections = new Sections({});
-  sections.logs.raiseNextOffset(DEFAULT_LOG_ID, nextOffset);
-  loadSection(sections.producers, convertProducers(reader));
-  return {
-    reason,
-    lastIncluded,
-    configurations,
-    sections: sections.encode(),
-  };
+  const producers = convertProducers(reader);
+  return { reason, lastIncluded, configurations, nextOffset, producers };
 }
 
 /**

@@ -3,28 +3,26 @@ import {
   decodeAtomicResult,
   encodeAtomicCommand,
 } from "../../../core/cluster/atomic_writes/commands.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
-import { createRaiseLevelCommand } from "../../../core/cluster/features/feature_state.ts";
 import { toSectionBytes } from "../../../core/cluster/section_codec.ts";
-import { Sections } from "../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID as logId } from "../../../core/ids.ts";
 import { IDEMPOTENCY_TTL_DEFAULT_MS as ttlMs } from "../../../core/limits.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
 import { ATOMIC_WRITES } from "../../../core/cluster/section_tags.ts";
+import { createSections } from "../../support/sections.ts";
 
 const HOUR_MS = 3_600_000;
 
 /** A replicated state to which a test applies writes with idempotency keys. */
 class State {
-  readonly sections = new Sections({});
+  readonly sections = createSections();
   nowMs = 1;
   #index = 0;
 
-  /** Applies an entry without records, as a new leader appends it, or a command. */
-  append(command = undefined): void {
+  /** Applies an entry without records, as a new leader appends it. */
+  append(): void {
     const appendTimeMs = this.nowMs;
     this.sections.apply(
-      committedEntry(++this.#index, { command, appendTimeMs }),
+      committedEntry(++this.#index, { appendTimeMs }),
     );
   }
 
@@ -58,7 +56,7 @@ class State {
   }
 }
 
-Deno.test("IdempotencyKeys keeps a key for 24 hours while another subject fills the table", () => {
+Deno.test("IdempotencyKeyTable keeps a key for 24 hours while another subject fills the table", () => {
   const state = new State();
   const { sections } = state;
   assert.equal(state.write("job"), "applied");
@@ -87,17 +85,16 @@ Deno.test("IdempotencyKeys keeps a key for 24 hours while another subject fills 
   assert.equal(sections.idempotencyKeys.usage, 2);
 });
 
-Deno.test("IdempotencyKeys keeps a key when the clock jumps", () => {
+Deno.test("IdempotencyKeyTable keeps a key when the clock jumps", () => {
   const state = new State();
   state.write("job");
   state.nowMs += 1_000 * HOUR_MS;
   assert.equal(state.write("job"), "duplicate");
 });
 
-Deno.test("IdempotencyKeys keeps a key through the elections of a node whose clock is ahead", () => {
+Deno.test("IdempotencyKeyTable keeps a key through the elections of a node whose clock is ahead", () => {
   for (const aheadMs of [0.9 * HOUR_MS, 72 * HOUR_MS]) {
     const state = new State();
-    state.append(createRaiseLevelCommand(FEATURES.electionClock));
     state.write("job");
     state.alternateLeaders(aheadMs);
     for (let hour = 1; hour <= 24; hour++) {
@@ -109,16 +106,8 @@ Deno.test("IdempotencyKeys keeps a key through the elections of a node whose clo
   }
 });
 
-Deno.test("IdempotencyKeys ages a key at an election below level 15, as 0.8.0 does", () => {
-  const state = new State();
-  state.append(createRaiseLevelCommand(FEATURES.ledgers));
-  state.write("job");
-  state.alternateLeaders(72 * HOUR_MS);
-  assert.equal(state.write("job"), "applied");
-});
-
-Deno.test("IdempotencyKeys keeps its layout, and drops the keys of logs that a backup omits", () => {
-  const { idempotencyKeys } = new Sections({});
+Deno.test("IdempotencyKeyTable keeps its layout, and drops the keys of logs that a backup omits", () => {
+  const { idempotencyKeys } = createSections();
   for (const logId of [7, 8]) {
     idempotencyKeys.add({
       logId,

@@ -28,7 +28,7 @@ import {
   type Offset,
   type Term,
 } from "../ids.ts";
-import { CODECS, KINDS, type NewEntry } from "./entry.ts";
+import { CODECS, KINDS, type NewEntry } from "../log/entry.ts";
 
 /** The magic number of a format 1 segment. */
 export const FORMAT_1_SEGMENT_MAGIC = 0x706c7301;

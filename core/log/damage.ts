@@ -119,21 +119,6 @@ export class DamageTracker {
     this.#ranges = this.#rangesNotOverlapping(range);
   }
 
-  /** @deprecated Use `find`. */
-  holding(index: number): DamagedRange | undefined {
-    return this.find(index);
-  }
-
-  /** @deprecated Use `add`. */
-  note(range: DamagedRange): void {
-    this.add(range);
-  }
-
-  /** @deprecated Use `remove`. */
-  forget(range: { firstIndex: number; lastIndex: number }): void {
-    this.remove(range);
-  }
-
   #rangesNotOverlapping(
     { firstIndex, lastIndex }: { firstIndex: number; lastIndex: number },
   ): DamagedRange[] {

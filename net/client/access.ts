@@ -1,6 +1,5 @@
 /** Manages the users, credentials, roles, grants and quotas that a cluster stores. */
 import type { Random } from "../../core/env.ts";
-import { ProglogError } from "../../core/errors.ts";
 import {
   bytes,
   type Check,
@@ -150,7 +149,7 @@ export class Access {
   /** Lists everyone who has access to one resource, through grants, files or ownership. */
   async listHolders(resource: AccessResourceInput): Promise<AccessHolders> {
     checkArgumentCount("access.listHolders()", arguments, ["resource"]);
-    const { reason, holders = [], isTruncated = false } = await this.#call(
+    const { holders = [], isTruncated = false } = await this.#call(
       EXPLAIN_ACCESS,
       {
         resource: ACTION_CHECKS.resource(
@@ -161,12 +160,7 @@ export class Access {
         listHolders: true,
       },
     );
-    // An older agent ignores the field, and explains the caller's access instead.
-    if (reason === "") return { holders, isTruncated };
-    throw new ProglogError(
-      "invalid_argument",
-      "Cannot list everyone who has access: a node runs a version before 0.8.0; explain the access of one user instead",
-    );
+    return { holders, isTruncated };
   }
 
   /**

@@ -21,7 +21,6 @@ import {
 } from "../../core/text/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { offsetAfter } from "../../core/log/record/batch_offsets.ts";
-import { selectByKey } from "../../core/log/record/key_filter.ts";
 import { explainReadTimeout } from "../local_read.ts";
 import type { AppendTimes, Consistency, Start } from "../service/types.ts";
 import {
@@ -93,9 +92,8 @@ export interface ConsumeRange extends LogSelector {
   readonly appendTimes?: AppendTimes;
   /**
    * The key to filter by. Only records with exactly this key are read; an empty
-   * key selects the records without one. The agent does the filtering, or the
-   * client if the agent is older than 0.3.0. Filtered batches carry the offsets
-   * of their records in `offsetDeltas`.
+   * key selects the records without one. The agent does the filtering. Filtered
+   * batches carry the offsets of their records in `offsetDeltas`.
    */
   readonly key?: Bytes;
   /**
@@ -105,8 +103,7 @@ export interface ConsumeRange extends LogSelector {
   readonly onStart?: (offset: number) => void;
   /**
    * Called at the end of a read without `follow` if it stopped at an open Kafka
-   * transaction, with the number of offsets that were withheld. It needs agents of
-   * version 0.7.0 or later.
+   * transaction, with the number of offsets that were withheld.
    */
   readonly onWithheld?: (count: number) => void;
   /**
@@ -238,16 +235,19 @@ export async function* consumeBatches(
   for (let attempt = 0; !retry.isCancelled; attempt++) {
     const attemptStartOffset = progress.offset;
     const request = encodeRequest(progress, options);
-    const responses = streamResponses({ ...options, retry }, {
-      kind,
-      mayBeIdle: options.follow,
-      open: (client) =>
-        client.serverStream(CONSUME_STREAM_PATH, request, callOptions),
-    });
+    const responses = streamResponses(
+      { ...options, retry },
+      {
+        kind,
+        mayBeIdle: options.follow,
+        open: (client) =>
+          client.serverStream(CONSUME_STREAM_PATH, request, callOptions),
+      },
+    );
     let withheldCount: number | undefined;
     try {
       for await (const response of responses) {
-        const batch = filterByKey(decodeConsumeBatch(response), options.key);
+        const batch = decodeConsumeBatch(response);
         checkOrder(batch, progress);
         if (options.follow && batch.count === 0) retry.recordEmptyResponse();
         else retry.recordSuccess();
@@ -301,23 +301,6 @@ function recordRead(
     withheldCount > 0 ? stableOffset + withheldCount : 0,
   );
   return withheldCount;
-}
-
-/** Filters a batch by key, unless the agent has done so. */
-function filterByKey(
-  batch: ConsumeBatch,
-  key: Uint8Array | undefined,
-): ConsumeBatch {
-  if (key === undefined || batch.resumeOffset !== undefined) return batch;
-  const { records, offsetDeltas } = selectByKey(batch.records, key);
-  const resumeOffset = batch.baseOffset + batch.count;
-  return {
-    ...batch,
-    records,
-    offsetDeltas,
-    resumeOffset,
-    count: offsetDeltas.length,
-  };
 }
 
 /** Keeps the clean offset that the first response of each stream has, if the log can have gaps. */

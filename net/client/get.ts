@@ -24,8 +24,7 @@ export interface GetOptions extends LogSelector {
   readonly consistency?: Consistency;
   /**
    * Called if the lookup stopped at an open Kafka transaction, with the number of
-   * offsets that were withheld. The key may have a newer record among them. It needs
-   * agents of version 0.7.0 or later.
+   * offsets that were withheld. The key may have a newer record among them.
    */
   readonly onWithheld?: (count: number) => void;
 }

@@ -50,7 +50,7 @@ export interface GroupInfo {
    * "CompletingRebalance" in a classic group, and otherwise "Assigning" or "Reconciling".
    */
   readonly state: string;
-  /** The group protocol: "classic", "consumer" (KIP-848) or "share"; undefined before agent 0.7.0. */
+  /** The group protocol: "classic", "consumer" (KIP-848) or "share". */
   readonly type?: string | undefined;
   /** The subject that owns the group; undefined if none does. */
   readonly owner: string | undefined;
@@ -114,7 +114,7 @@ export interface GroupTopic {
   readonly uncommittedCount: number;
   /**
    * The worst-case lag in those partitions: all their retained records. It is
-   * undefined if there are none, if they are unreadable, or before agent 0.7.0.
+   * undefined if there are none, or if they are unreadable.
    */
   readonly uncommittedLag?: GroupLag | undefined;
   /**
@@ -515,7 +515,7 @@ function toGroupInfo(group: WireGroup): GroupInfo {
   return {
     name,
     state,
-    type: group.type || undefined,
+    type: group.type,
     owner: group.owner || undefined,
     protocolType,
     protocol,

@@ -1,6 +1,6 @@
 /** Implements `ProglogClient.importBatches`. */
 import { byteWindow, concatBytes, readU64 } from "../../core/bytes/bytes.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { isProglogError } from "../../core/errors.ts";
 import {
   decodeProduceResponse,
   encodeProduceRequest,
@@ -46,7 +46,7 @@ export async function importBatches(
       const fields = { log, expectLogId, expectNextOffset: from, kafkaImport };
       const request = encodeProduceRequest(fields);
       try {
-        const response = await send(request).catch(explainOlderAgent);
+        const response = await send(request);
         from = decodeProduceResponse(response).offset;
       } catch (error) {
         const canSplit = index - first > 1;
@@ -59,13 +59,4 @@ export async function importBatches(
     first = index;
     sizeBytes = next?.length ?? 0;
   }
-}
-
-/** Rethrows an error. An older agent ignores the batches, and finds the request empty. */
-function explainOlderAgent(cause: unknown): never {
-  if (!isProglogError(cause) || !/has no record$/.test(cause.message)) {
-    throw cause;
-  }
-  const message = "Cannot import records: upgrade every node to version 0.8.0";
-  throw new ProglogError("invalid_argument", message, { cause });
 }

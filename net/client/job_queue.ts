@@ -122,7 +122,7 @@ export interface QueueWorkOptions<Data = unknown, Result = unknown>
 
 /** The options of `JobQueue.retry`. */
 export interface QueueRetryOptions<Data = unknown> {
-  /** The corrected input of the job. It needs agents of version 0.9.0 or later. */
+  /** The corrected input of the job. */
   readonly data?: Data;
 }
 
@@ -143,7 +143,7 @@ export interface QueueWorker extends AsyncDisposable {
 /**
  * The jobs of a topic, each with an ID, JSON data and a JSON result. Create it with
  * `ProglogClient.queue`. The types are not checked at run time. Every method opens the
- * queue first, and needs agents of version 0.8.0 or later.
+ * queue first.
  */
 export class JobQueue<Data = unknown, Result = unknown> {
   readonly #deps: TopicDependencies;
@@ -213,7 +213,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /**
    * Like `add`, but also reports whether this call has added the job, even if the client
-   * had to send it again. It needs agents of version 0.9.0 or later.
+   * had to send it again.
    */
   async tryAdd(data: Data, options: AddOptions = {}): Promise<AddResult> {
     checkArgumentCount("queue.tryAdd()", arguments, ["data", "options"]);
@@ -369,17 +369,21 @@ export class JobQueue<Data = unknown, Result = unknown> {
     callback()(handler, "handler");
     const { concurrency, worker, leaseMs, jobTimeoutMs, signal, onWarning } =
       WORK_CHECKS;
-    const { fallbackQueues = [] } = readOptions(options, {
-      concurrency,
-      worker,
-      leaseMs,
-      jobTimeoutMs,
-      signal,
-      onWarning,
-      fallbackQueues: optional(
-        listOf((queue, name) => this.#readFallback(queue, name)),
-      ),
-    }, { call: "queue.work()" });
+    const { fallbackQueues = [] } = readOptions(
+      options,
+      {
+        concurrency,
+        worker,
+        leaseMs,
+        jobTimeoutMs,
+        signal,
+        onWarning,
+        fallbackQueues: optional(
+          listOf((queue, name) => this.#readFallback(queue, name)),
+        ),
+      },
+      { call: "queue.work()" },
+    );
     const { fallbackQueues: _, ...workOptions } = { ...options };
     const work = new Work(
       this.#deps,
@@ -526,8 +530,7 @@ export class JobQueue<Data = unknown, Result = unknown> {
 
   /**
    * Sends a change, and returns false only if it does not apply to the job. A leader also
-   * skips a job that it cannot change, and one before 0.9.0 does so whenever the job's
-   * state is being written, so a skipped job is looked up.
+   * skips a job that it cannot change, so a skipped job is looked up.
    */
   async #changeJob(id: JobId, { action, send, appliesTo }: {
     readonly action: "cancel" | "retry";

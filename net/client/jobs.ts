@@ -177,8 +177,7 @@ export interface JobSelection extends LogSelector {
 /** Selects jobs to retry. */
 export interface JobRetry extends JobSelection {
   /**
-   * The value with which the job runs again. The selection must be one dead job. It needs
-   * agents of version 0.9.0 or later.
+   * The value with which the job runs again. The selection must be one dead job.
    */
   readonly value?: Uint8Array | string;
 }
@@ -223,7 +222,7 @@ export interface JobChanges extends Confirmable {
   readonly skipped: readonly SkippedJob[];
   /**
    * The names of the log's other queues, if they also receive a retried dead job. That
-   * happens only if the retry appends it, as it always does below feature level 15.
+   * happens only if the retry appends it, because the queue's store cannot take it.
    */
   readonly otherQueues: readonly string[];
 }

@@ -19,7 +19,7 @@ import {
   text,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { isProglogError } from "../../core/errors.ts";
 import {
   type Compaction as WireCompaction,
   type LogInfo as WireLog,
@@ -201,7 +201,6 @@ export class Logs {
       ),
     };
     const response = await this.#callLeader(Service.method.create, request);
-    checkCompactionApplied(changes, response);
     return toLogInfo(response);
   }
 
@@ -278,7 +277,6 @@ export class Logs {
       ...toModeFields(mode),
     };
     const response = await this.#callLeader(Service.method.alter, request);
-    if (!request.dryRun) checkCompactionApplied(changes, response);
     return { log: toLogInfo(response), plan: fromWirePlan(response.plan) };
   }
 
@@ -372,16 +370,6 @@ function checkChanges(changes: LogChanges, call: string) {
     name: "changes",
     results: [LOG_INFO],
   });
-}
-
-/** Throws if the leader ignored a request to compact a log, as older versions do. */
-function checkCompactionApplied({ compact }: LogChanges, log: WireLog): void {
-  if (!compact || log.settings?.compaction !== undefined) return;
-  throw new ProglogError(
-    "invalid_argument",
-    `Cannot compact topic "${log.name}": the leader runs a version before 0.4.0; the topic exists with its other settings`,
-    { details: { kind: "older_agent" } },
-  );
 }
 
 function toWireSettings(changes: ReturnType<typeof checkChanges>) {

@@ -305,15 +305,5 @@ export type {
   StorageStatus,
 } from "../rpc/gen/proglog/v1/storage_pb.ts";
 export type { OpenTransaction } from "../rpc/gen/proglog/v1/transactions_pb.ts";
-export type {
-  AuthorityOnly,
-  CursorPlace,
-  Drained,
-  Draining,
-  Removal,
-  RetryChoice,
-  Trimmed,
-  Trimming,
-} from "./deprecated.ts";
 export type { LogSelector, WithTopic } from "./selectors.ts";
 export type { TopicSettings } from "./topic_settings.ts";

@@ -1,8 +1,6 @@
 /**
  * The options and results of administrative calls. Each call returns a `Plan`,
- * which describes the effect that a change had, or would have in a dry run. The
- * names of exported types and fields are part of the released API, and some
- * mirror protobuf fields.
+ * which describes the effect that a change had, or would have in a dry run.
  */
 import {
   type Checks,
@@ -154,7 +152,7 @@ export interface TrimOptions extends LogSelector {
   readonly before: WholeNumber | Date;
   /**
    * The ID that the log must have. Otherwise the call throws `not_found`, because the
-   * name now belongs to another log. A leader older than 0.9.0 ignores it.
+   * name now belongs to another log.
    */
   readonly expectLogId?: WholeNumber;
   /** "do", which is the default, "dry_run", or the result of a dry run to apply. */
@@ -271,10 +269,7 @@ export interface DrainResult {
   readonly plan: Plan;
 }
 
-/**
- * Converts a protobuf plan. Returns an empty plan for older servers, which send
- * none.
- */
+/** Converts a protobuf plan. An absent message is an empty plan. */
 export function fromWirePlan(plan: WirePlan = create(PlanSchema)): Plan {
   const { change, done, refusal, wayOut, canBeForced } = plan;
   const { before, after, cursorCount, remarks } = plan;

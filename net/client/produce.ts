@@ -46,7 +46,7 @@ export interface IdempotencyOptions {
   /**
    * An ID of 1 to 255 bytes, such as that of a job. Once an append to the same log or
    * topic has used it, later ones store nothing and resolve with `duplicate`. The batch
-   * is then one transaction of up to 4 MiB. It needs agents of version 0.7.0 or later.
+   * is then one transaction of up to 4 MiB.
    */
   readonly idempotencyKey?: string;
   /** The minimum time for which the key is stored, up to 30 days. Defaults to 24 hours. */

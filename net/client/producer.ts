@@ -295,12 +295,6 @@ export class Producer {
     }
   }
 
-  /** @deprecated Use {@link waitForCapacity} instead. */
-  room(): Promise<void> {
-    checkArgumentCount("producer.room()", arguments, []);
-    return this.waitForCapacity();
-  }
-
   #isFull(): boolean {
     return this.#inFlightBytes > this.#options.inFlightBytesMax ||
       this.#unacknowledged.length >= PRODUCER_RECENT_REQUESTS_MAX;

@@ -18,7 +18,7 @@ import {
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import type { QueueStats } from "../../core/cluster/queues/queue_stats.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { ProglogError } from "../../core/errors.ts";
 import {
   JobResult_Outcome as Outcome,
   type PutQueueRequestSchema,
@@ -57,7 +57,6 @@ import {
   type ScheduleChange,
   type ScheduleInfo,
 } from "./schedules.ts";
-import { olderLeaderError } from "./topics.ts";
 import { QUEUE_NAME_DEFAULT } from "../../core/text/vocabulary.ts";
 import { toAge } from "../../core/timing/age.ts";
 import {
@@ -118,11 +117,8 @@ export interface QueueInfo extends QueueStats {
   readonly isPaused: boolean;
   /** Whether it runs delayed jobs at once, as the queue of a share group does by default. */
   readonly ignoresDelays?: true;
-  /**
-   * The number of dead letters that were neither retried nor discarded. It is
-   * undefined for agents older than 0.3.0.
-   */
-  readonly deadLetters: number | undefined;
+  /** The number of dead letters that were neither retried nor discarded. */
+  readonly deadLetters: number;
   /** The name of the dead-letter log; undefined until that log exists. */
   readonly deadLog: string | undefined;
   /**
@@ -269,16 +265,6 @@ export class Queues {
   }
 
   /**
-   * Returns the limit on queues, or 0 if the agent does not report it.
-   *
-   * @internal
-   */
-  async getCountMax(): Promise<number> {
-    const { listQueues } = QueueService.method;
-    return (await this.#callLeader(listQueues, { limit: 1 })).countMax;
-  }
-
-  /**
    * Creates a queue, or changes the settings of an existing one. A queue
    * protects its open jobs from retention by age.
    *
@@ -306,7 +292,7 @@ export class Queues {
 
   /**
    * Creates a topic and its queue in every partition if they are missing, and applies
-   * the given settings and limits. It needs agents of version 0.8.0 or later.
+   * the given settings and limits.
    */
   async open(
     options: JobQueueOptions & { readonly topic: string },
@@ -353,16 +339,8 @@ export class Queues {
         isTopic: true,
         ...(Object.keys(limits).length > 0 && { limits }),
       },
-    ).catch((error) => {
-      // An older agent does not create the topic.
-      if (
-        isProglogError(error, "not_found") &&
-        error.details["kind"] === "unknown_log"
-      ) return { partitions: 0 };
-      throw error;
-    });
-    if (partitions > 0) return { partitions };
-    throw olderLeaderError(`open the queue of topic "${topic}"`, "0.8.0");
+    );
+    return { partitions };
   }
 
   /** Creates or replaces a schedule of a topic. Declaring it again changes nothing. */
@@ -403,8 +381,7 @@ export class Queues {
 
   /**
    * Adds one job of a schedule now, and returns the job's ID. No occurrence moves. The
-   * call is not repeated if its outcome is unknown. It needs agents of version 0.9.0 or
-   * later.
+   * call is not repeated if its outcome is unknown.
    *
    * @throws {ProglogError} `not_found` if the schedule does not exist, or `conflict` if
    *   it allows no overlap and its last job has not finished.
@@ -456,16 +433,7 @@ export class Queues {
   async import(
     request: MessageInitShape<typeof PutQueueRequestSchema>,
   ): Promise<void> {
-    const { storedCount } = await this.#callLeader(
-      QueueService.method.putQueue,
-      request,
-    );
-    if (storedCount === (request.stored?.length ?? 0)) return;
-    throw new ProglogError(
-      "invalid_argument",
-      "Cannot import the waiting jobs of a queue: the leader runs a version before 0.9.0",
-      { details: { kind: "older_agent" } },
-    );
+    await this.#callLeader(QueueService.method.putQueue, request);
   }
 
   /**
@@ -545,9 +513,7 @@ export class Queues {
       offset: BigInt(offset ?? 0),
       ...omitUndefined(fields),
     });
-    // An older agent ignores the ID, and returns the job at offset 0.
-    if (id === undefined || job.id !== "") return decodeJobInfo(job);
-    throw olderLeaderError("find a job by its ID", "0.8.0");
+    return decodeJobInfo(job);
   }
 
   /**
@@ -566,10 +532,6 @@ export class Queues {
       call: "queues.retryJobs()",
     });
     const { retryJobs } = QueueService.method;
-    // An older agent would ignore the value, and run the job with its former one.
-    if (checked.value !== undefined && mode !== "dry_run") {
-      await this.#changeJobs(retryJobs, checked, "dry_run");
-    }
     return await this.#changeJobs(retryJobs, checked, mode);
   }
 
@@ -704,17 +666,6 @@ export class Queues {
       ).catch((error) => {
         throw withChangedJobs(error, dryRun ? 0 : changed.length);
       });
-      if (
-        ids.length > 0 &&
-        response.changed.length + response.skipped.length === 0
-      ) {
-        throw olderLeaderError("change jobs by their IDs", "0.8.0");
-      }
-      if (value !== undefined && !response.acceptsValue) {
-        throw ignoredValueError({
-          isRetried: !dryRun && response.changed.length > 0,
-        });
-      }
       for (const job of response.changed) {
         const { offset, state, worker, letter, id, log, isForeign } =
           decodeJobInfo(job);
@@ -760,17 +711,6 @@ export class Queues {
   }
 }
 
-/** Returns the error for a leader that has ignored the value of a retry. */
-function ignoredValueError(
-  { isRetried }: { readonly isRetried: boolean },
-): ProglogError {
-  if (!isRetried) return olderLeaderError("retry a job with new data", "0.9.0");
-  return new ProglogError(
-    "conflict",
-    "The job was retried with its former data: a node before 0.9.0 became the leader during the call",
-  );
-}
-
 function offsetAndIdError(name: string): ProglogError {
   return invalidArgumentError(name, {
     actual: "both",
@@ -801,9 +741,7 @@ function toQueueInfo(queue: Queue): QueueInfo {
     ...(!queue.isDelayedExact && queue.open > queue.delayed &&
       { isDelayedPartial: true }),
     deleted: Number(queue.deleted),
-    deadLetters: queue.deadLetters === undefined
-      ? undefined
-      : Number(queue.deadLetters),
+    deadLetters: Number(queue.deadLetters ?? 0),
     deadLog: queue.deadLog || undefined,
     isAtLimit: queue.isAtLimit,
     isPaused: queue.isPaused,

@@ -4,9 +4,8 @@
  * from its last position, through any server of the application.
  *
  * The store works with `createResumableStreamContext` of `assistant-stream`. It
- * uses only web APIs, so it runs in Node, Deno, browsers and workerd. It
- * requires agents of version 0.3.0 or later. See examples/resumable_chat.ts for
- * a complete program.
+ * uses only web APIs, so it runs in Node, Deno, browsers and workerd. See
+ * examples/resumable_chat.ts for a complete program.
  * @module
  */
 import {

@@ -226,9 +226,8 @@ const CHANGE_CHECKS = {
 } satisfies Checks<StorageChanges>;
 
 /**
- * Manages the storage of a cluster. All methods need the permission "admin", and
- * changes raise the feature level to 4. `client.status()` returns the state of
- * one node in its field `storage`.
+ * Manages the storage of a cluster. All methods need the permission "admin".
+ * `client.status()` returns the state of one node in its field `storage`.
  */
 export class Storage {
   readonly #callLeader: LeaderCall;
@@ -246,7 +245,7 @@ export class Storage {
   /**
    * Checks that every node can use an archive, and then enables it. Repeating
    * the call repeats the check, and can change the endpoint and the region. With
-   * `dryRun`, which needs agents of 0.6.0, it only runs the check.
+   * `dryRun`, it only runs the check.
    *
    * @throws {ProglogError} `invalid_argument` with the node and the cause if a
    *   check fails, or `conflict` if the cluster has another archive.
@@ -269,8 +268,7 @@ export class Storage {
 
   /**
    * Continues under a new prefix if another cluster may own the current one, and
-   * otherwise changes nothing. The packs are copied in the background. It raises the
-   * feature level to 6.
+   * otherwise changes nothing. The packs are copied in the background.
    *
    * @throws {ProglogError} `conflict` if the store shows no trace of the cluster.
    */
@@ -330,7 +328,7 @@ export class Storage {
   /**
    * Gives up the records of missing or damaged packs that no node can read. The packs
    * then no longer block restores, erasure or compaction, but reading those records
-   * still fails. It raises the feature level to 6.
+   * still fails.
    *
    * @throws {ProglogError} `not_found` if the log does not exist, or `unavailable` if
    *   a node that may have the records cannot be asked.

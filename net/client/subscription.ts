@@ -604,9 +604,7 @@ export class Subscription
         this.#leaseLoss = error;
         throw new ProglogError("unavailable", error.message, { cause: error });
       }
-      throw this.#deps.options.consumerGroup
-        ? explainIgnoredGroup(error)
-        : error;
+      throw error;
     } finally {
       this.#detachCall();
     }
@@ -696,7 +694,6 @@ export class Subscription
     this.#send({
       open: {
         log,
-        // An agent that ignores `group` rejects a request without a cursor.
         ...(options.consumerGroup
           ? { group: options.consumerGroup }
           : { cursor }),
@@ -775,16 +772,4 @@ function takeoverError(loss: ProglogError, holder: string): ProglogError {
   const { kind: _kind, ...details } = loss.details;
   const message = `${loss.message}, and ${holder} has taken over`;
   return new ProglogError("fenced", message, { details, cause: loss });
-}
-
-/** Replaces the error of an agent that ignores `group`, and therefore finds no cursor name. */
-function explainIgnoredGroup(error: unknown): unknown {
-  return isProglogError(error, "invalid_argument") &&
-      error.message.startsWith('Invalid cursor name ""')
-    ? new ProglogError(
-      "invalid_argument",
-      "Cannot read as a consumer group: the node's version does not support it",
-      { details: { kind: "older_agent" }, outcome: "not_done" },
-    )
-    : error;
 }

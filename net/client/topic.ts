@@ -114,8 +114,7 @@ export interface TopicDependencies
 
 /**
  * Writes and reads all partitions of a topic. Create it with `ProglogClient.topic`.
- * Its methods fail with `not_found` if the topic does not exist, and need agents of
- * version 0.6.0 or later.
+ * Its methods fail with `not_found` if the topic does not exist.
  */
 export class TopicClient {
   /** The name of the topic. */

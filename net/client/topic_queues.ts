@@ -1,7 +1,7 @@
 /** Creates the queues that the workers of a topic need: one in each partition. */
 import { QUEUE_NAME_DEFAULT } from "../../core/text/vocabulary.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { LEGACY_QUEUE_COUNT_MAX } from "../../core/limits.ts";
+import { QUEUE_COUNT_MAX } from "../../core/limits.ts";
 import { forEachConcurrently } from "../../core/timing/concurrency.ts";
 import type { QueueInfo, Queues } from "./queues.ts";
 import type { TopicInfo } from "./topics.ts";
@@ -20,7 +20,7 @@ const CONCURRENCY = 32;
  * @throws {ProglogError} `too_large` if the cluster cannot have that many queues.
  */
 export async function createTopicQueues(
-  queues: Pick<Queues, "list" | "import" | "getCountMax">,
+  queues: Pick<Queues, "list" | "import">,
   topic: TopicInfo,
   options: QueueOptions,
 ): Promise<void> {
@@ -33,15 +33,12 @@ export async function createTopicQueues(
     .filter((log) => !existing.has(log));
   const queueCount = all.length + missing.length;
   const occupancy = { total: queueCount, held: missing.length };
-  const countMax =
-    (queueCount > LEGACY_QUEUE_COUNT_MAX && await queues.getCountMax()) ||
-    LEGACY_QUEUE_COUNT_MAX;
-  if (missing.length > 0 && !fitsTable(occupancy, countMax)) {
+  if (missing.length > 0 && !fitsTable(occupancy, QUEUE_COUNT_MAX)) {
     throw new ProglogError(
       "too_large",
       `Cannot create ${
         describeQueueName(options.queue ?? QUEUE_NAME_DEFAULT)
-      } in all partitions of topic "${topic.name}": the cluster would have ${queueCount} queues, and the limit is ${countMax}`,
+      } in all partitions of topic "${topic.name}": the cluster would have ${queueCount} queues, and the limit is ${QUEUE_COUNT_MAX}`,
       { details: { kind: "topic_queues" }, outcome: "not_done" },
     );
   }

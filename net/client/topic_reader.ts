@@ -244,7 +244,7 @@ class Fetcher {
   readonly #reconnect: OutagePolicy;
   /**
    * The servers to use. After a failure it is the leader, because a follower may be
-   * cut off or run an older version.
+   * cut off.
    */
   #kind: CallKind;
   #hasResponse: boolean;
@@ -309,11 +309,9 @@ class Fetcher {
           request.consistency,
           this.#deps.pool,
         );
-        const mayBeOlderFollower = this.#kind === "read" &&
-          failure.details["kind"] === "older_agent";
         this.#kind = "write";
         request = { ...request, waitMs: 0 };
-        if (!mayBeOlderFollower) await reconnect.backOff(failure);
+        await reconnect.backOff(failure);
       }
     }
     return undefined;
@@ -326,11 +324,14 @@ class Fetcher {
     const message = encodeTopicFetchRequest(request);
     const options = this.#signal === undefined ? {} : { signal: this.#signal };
     // As a stream, the call can be abandoned if its server is partitioned.
-    const responses = streamResponses({ ...this.#deps, retry }, {
-      kind: this.#kind,
-      mayBeIdle: false,
-      open: (client) => client.serverStream(FETCH_PATH, message, options),
-    });
+    const responses = streamResponses(
+      { ...this.#deps, retry },
+      {
+        kind: this.#kind,
+        mayBeIdle: false,
+        open: (client) => client.serverStream(FETCH_PATH, message, options),
+      },
+    );
     let response: Uint8Array | undefined;
     for await (const message of responses) response = message;
     if (response !== undefined) return decodeTopicFetchResponse(response);

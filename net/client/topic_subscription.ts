@@ -45,12 +45,7 @@ import {
   type TopicBatch,
   type TopicRecord,
 } from "./topic_reader.ts";
-import {
-  olderLeaderError,
-  type PartitionInfo,
-  type TopicInfo,
-  type Topics,
-} from "./topics.ts";
+import { type PartitionInfo, type TopicInfo, type Topics } from "./topics.ts";
 import { checkArgumentCount } from "./arguments.ts";
 
 /** Maximum number of partitions. Each needs a stream, and other calls need some too. */
@@ -451,12 +446,8 @@ export class TopicSubscription
     });
     this.#leases.push(lease);
     this.#unanswered.add(partition);
-    // The iteration runs the call. Only an older leader would send records.
-    lease.batches().next().then(({ done }) => {
-      if (!done) {
-        throw olderLeaderError(`subscribe to topic "${this.#deps.topic}"`);
-      }
-    }).catch((error) => this.#fail(error));
+    // The iteration runs the call, which carries only the lease and no records.
+    lease.batches().next().catch((error) => this.#fail(error));
   }
 
   #requestRemainingLeases(): void {

@@ -12,7 +12,6 @@ import {
 import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
 import { type JobId, jobId } from "./new_jobs.ts";
 import { checkOffsetOrDate, fromWirePlan, type Plan } from "./plan.ts";
-import { olderLeaderError } from "./topics.ts";
 import type { LeaderCall } from "./unary.ts";
 import {
   type ChangeMode,
@@ -64,14 +63,6 @@ export async function trimTopic(
   const { trim } = TopicRecords.method;
   const topic = nonEmptyText(name, "topic");
   const erasure = { topic, eraseResults, eraseResultOf };
-  // An older leader would delete the records and keep the results.
-  if (isErasure) {
-    const { erasesResults } = await callLeader(trim, {
-      ...erasure,
-      dryRun: true,
-    });
-    if (!erasesResults) throw olderErasureError(name);
-  }
   let response = await callLeader(trim, {
     ...erasure,
     ...before === "latest"
@@ -79,20 +70,12 @@ export async function trimTopic(
       : { beforeTimeMs: BigInt(before?.getTime() ?? 0) },
     ...toModeFields(mode),
   });
-  if (before === "latest" && !response.beforeLatest) {
-    throw olderLeaderError(`empty topic "${name}"`, "0.7.0");
-  }
   const plan = fromWirePlan(response.plan);
   while (response.nextErasurePage > 0n) {
     const erasurePage = response.nextErasurePage;
     response = await callLeader(trim, { ...erasure, erasurePage });
   }
-  if (isErasure && !response.erasesResults) throw olderErasureError(name);
   return plan;
-}
-
-function olderErasureError(name: string): Error {
-  return olderLeaderError(`erase results in topic "${name}"`, "0.9.0");
 }
 
 function checkBefore(value: unknown, name: string): Date | "latest" {

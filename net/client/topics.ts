@@ -58,7 +58,7 @@ export interface TopicInfo extends TopicDefinition {
   readonly sizeBytes: number;
   /**
    * Approximate size of its results, waiting jobs, job IDs, idempotency keys and
-   * schedules, in bytes. `sizeBytes` omits them. A leader before 0.9.0 reports 0.
+   * schedules, in bytes. `sizeBytes` omits them.
    */
   readonly hiddenBytes: number;
   /**
@@ -255,8 +255,7 @@ export class Topics {
       includePartitions: partitions,
     };
     const response = await this.#callLeader(Service.method.describe, request);
-    if (response.hasTotals) return toTopicInfo(response);
-    throw olderLeaderError(`describe topic "${name}"`);
+    return toTopicInfo(response);
   }
 
   /**

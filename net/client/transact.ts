@@ -164,8 +164,8 @@ export interface TransactionResult {
    */
   readonly offsets: readonly number[];
   /**
-   * The partition of each of `offsets`. It is empty if the cluster has not stored them,
-   * which can happen until an upgrade is complete.
+   * The partition of each of `offsets`. It is empty for a duplicate whose stored result
+   * lacks the partitions.
    */
   readonly partitions: readonly number[];
   /**
@@ -175,10 +175,7 @@ export interface TransactionResult {
   readonly duplicate?: boolean;
   /** The given or random IDs of all `newJobs`, in order. It is present only with such jobs. */
   readonly jobIds?: readonly string[];
-  /**
-   * The IDs in `jobIds` that an earlier call has added. Below feature level 15, they
-   * include those of this call if the client has sent it again after a lost response.
-   */
+  /** The IDs in `jobIds` that an earlier call has added. */
   readonly existingIds?: readonly string[];
   /**
    * For each of `jobIds`, whether this call has added the job. It is false for those in

@@ -36,15 +36,9 @@ import { asProglogError } from "../rpc/error_status.ts";
 import { OutagePolicy } from "./outages.ts";
 import type { RetryEnvironment } from "./retry.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
-import { olderLeaderError } from "./topics.ts";
 import type { Transact, TransactionAppend } from "./transact.ts";
 
 const WORK_PATH = methodPath(Queues.method.work);
-/**
- * Maximum lease duration on agents older than 0.3.0, which do not report the
- * duration that they grant.
- */
-const LEGACY_LEASE_MAX_MS = 300_000;
 /**
  * Maximum number of results per request. Including their reasons, they fit in
  * the 64 KiB that an agent accepts by default.
@@ -52,8 +46,6 @@ const LEGACY_LEASE_MAX_MS = 300_000;
 const RESULTS_PER_REQUEST = 64;
 /** The size of stored results and stack traces at which a request is full. */
 const RESULT_BYTES_PER_REQUEST = 256 * 1024;
-/** Matches the message with which an agent rejects an outcome that it does not know. */
-const UNKNOWN_OUTCOME = /its result has no outcome$/;
 
 /**
  * The dependencies of a worker.
@@ -102,7 +94,7 @@ export interface HeldJob {
   readonly origin: JobOrigin | undefined;
   readonly offset: number;
   readonly attempt: number;
-  /** The fencing epoch of the job's queue; 0 for agents older than 0.3.0. */
+  /** The fencing epoch of the job's queue. */
   readonly epoch: bigint;
   /** The job's append time, which the retry of a dead job changes. */
   readonly appendTimeMs: number;
@@ -232,7 +224,6 @@ export class WorkSession implements JobSource {
         const failure = await this.#runCall();
         if (this.#isFinished) return;
         if (this.#shrinkRequests(failure)) continue;
-        this.#throwIfPostponingIsUnsupported(failure);
         await this.#retry.backOff(
           this.#wasDisplacedByOwnCall(failure)
             ? displacedError(failure)
@@ -370,15 +361,18 @@ export class WorkSession implements JobSource {
 
   /** Runs one Work call, and returns the reason why it ended. */
   async #runCall(): Promise<ProglogError> {
-    const responses = streamResponses({ ...this.#deps, retry: this.#retry }, {
-      kind: "write",
-      mayBeIdle: true,
-      open: (client) => {
-        const call = this.#call = client.bidi(WORK_PATH, {});
-        this.#sendOpen();
-        return call.responses;
+    const responses = streamResponses(
+      { ...this.#deps, retry: this.#retry },
+      {
+        kind: "write",
+        mayBeIdle: true,
+        open: (client) => {
+          const call = this.#call = client.bidi(WORK_PATH, {});
+          this.#sendOpen();
+          return call.responses;
+        },
       },
-    });
+    );
     try {
       for await (const response of responses) this.#handleResponse(response);
       return new ProglogError("unavailable", "The node ended the call");
@@ -397,15 +391,6 @@ export class WorkSession implements JobSource {
       this.#resultsPerRequest > 1;
     if (canShrink) this.#resultsPerRequest /= 2;
     return canShrink;
-  }
-
-  /** Explains the error with which an agent before 0.9.0 rejects a postponed job. */
-  #throwIfPostponingIsUnsupported({ code, message }: ProglogError): void {
-    if (code !== "invalid_argument" || !UNKNOWN_OUTCOME.test(message)) return;
-    for (const { offset, result } of this.#heldJobs.values()) {
-      if (result?.outcome !== Outcome.POSTPONED) continue;
-      throw olderLeaderError(`postpone job ${offset}`, "0.9.0");
-    }
   }
 
   /** Warns if a session that is closing gives up results. No call rejects in that case. */
@@ -496,11 +481,7 @@ export class WorkSession implements JobSource {
       previousDelivery?.onLost(jobLostError(offset));
       this.#heldJobs.set(offset, this.#options.onJob(job));
     }
-    if (ready) {
-      this.#handleJoined(
-        leaseMs || Math.min(this.#leaseMs, LEGACY_LEASE_MAX_MS),
-      );
-    }
+    if (ready) this.#handleJoined(leaseMs);
     if (ready || jobs.length + settled.length + lost.length === 0) {
       this.#extendLease();
       this.#countPingResponse();
@@ -552,18 +533,12 @@ export class WorkSession implements JobSource {
 
   #confirmResult(offset: number): void {
     const job = this.#heldJobs.get(offset);
-    // Agents before 0.3.0 also report a running job as settled if it has failed
-    // in the meantime.
+    // Only a delivery that has sent a result can be confirmed.
     if (job?.result === undefined) {
       return this.#markJobLost(offset, jobLostError(offset));
     }
     this.#heldJobs.delete(offset);
     job.onConfirmed();
-    // After a job is released, agents older than 0.3.0 dispatch further jobs
-    // only on a new call.
-    const isStalled = job.epoch === 0n &&
-      job.result.outcome === Outcome.RELEASED;
-    if (isStalled && this.#capacity > 0) this.#disconnect();
   }
 
   #markJobLost(offset: number, reason: ProglogError): void {

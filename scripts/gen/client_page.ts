@@ -98,9 +98,7 @@ function readSymbols(): readonly ExportedSymbol[] {
 }
 
 function isPublic({ jsDoc }: Documented): boolean {
-  return !jsDoc?.tags?.some(({ kind }) =>
-    kind === "internal" || kind === "deprecated"
-  );
+  return !jsDoc?.tags?.some(({ kind }) => kind === "internal");
 }
 
 function renderMembers(members: readonly Member[]): string {

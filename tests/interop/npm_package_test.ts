@@ -138,7 +138,7 @@ const client = createClient({ addrs, tls });
 const producer = client.producer();
 const acks = [];
 for (let i = 0; i < 300; i++) {
-  await producer.room();
+  await producer.waitForCapacity();
   acks.push(producer.send({ value: new Uint8Array([i & 255]), key: new TextEncoder().encode("k" + i) }));
 }
 await Promise.all(acks);

@@ -596,21 +596,6 @@ export class RecordReader {
       index,
     );
   }
-
-  /** @deprecated Use `clearCursors`. */
-  forgetCursors(): void {
-    this.clearCursors();
-  }
-
-  /** @deprecated Use `findSegmentFirstIndex`. */
-  segmentOf(address: RecordAddress): LogIndex | undefined {
-    return this.findSegmentFirstIndex(address);
-  }
-
-  /** @deprecated Use `partsNewestFirst`. */
-  partsBack(span: RecordSpan): Generator<SegmentPart> {
-    return this.partsNewestFirst(span);
-  }
 }
 
 /** Returns the size of a scan's first file read, or undefined to fill its buffer. */

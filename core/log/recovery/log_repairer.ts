@@ -218,20 +218,6 @@ export class LogRepairer {
     return { ok: true, lastIndex: this.#markRepaired(range, headers) };
   }
 
-  /** @deprecated Use `isRepairable`. */
-  isMendable(range: DamagedRange): boolean {
-    return this.isRepairable(range);
-  }
-
-  /** @deprecated Use `repair`. */
-  mend(
-    range: DamagedRange,
-    bytes: Uint8Array,
-    pause: () => Promise<void>,
-  ): Promise<RepairOutcome> {
-    return this.repair(range, bytes, pause);
-  }
-
   /**
    * Replaces the segment file with the repaired copy, and reports whether it
    * did. The log stays writable after a failure, because both files are valid.

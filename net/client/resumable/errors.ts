@@ -12,7 +12,6 @@
  * - `invalid-id`: the id is empty or is not valid text.
  * - `truncated`: a trim, retention or a restore removed a part of the answer.
  * - `unavailable`: no agent served the request within `retryTimeoutMs`.
- * - `unsupported`: the agents are older than version 0.3.0.
  * - `rejected`: an agent rejected the request, for example for a missing permission.
  */
 export type ResumableErrorCode =
@@ -21,7 +20,6 @@ export type ResumableErrorCode =
   | "invalid-id"
   | "truncated"
   | "unavailable"
-  | "unsupported"
   | "rejected";
 
 /**

@@ -234,10 +234,7 @@ function parseTtl(value: unknown): number | undefined {
   );
 }
 
-/**
- * Parses a cursor of the form "OFFSET-GENERATION". Cursors from version 0.2.0
- * have no generation.
- */
+/** Parses a cursor. Applications store them, as "OFFSET-GENERATION" or as "OFFSET". */
 function parseCursor(cursor: string): Position {
   if (!cursor || cursor === "-1") return { offset: "0" };
   const [, offset, generation] =

@@ -55,16 +55,6 @@ const RETRYABLE_STATUSES: readonly number[] = [
   503,
   504,
 ];
-/**
- * The body with which agents older than 0.3.0 reject every request of this
- * protocol.
- */
-const OLD_AGENT_RESPONSE = "This is no name of a stream";
-/**
- * Number of attempts per URL before the agents are reported as too old. A load
- * balancer may have both old and new agents behind one URL.
- */
-const OLD_AGENT_ATTEMPTS_PER_URL = 3;
 /** Maximum length of a response body that is quoted in an error message. */
 const REASON_CHARS_MAX = 500;
 
@@ -80,7 +70,7 @@ export class Transport {
 
   /**
    * Sends a request, and retries until an agent serves it. Throws
-   * `unavailable`, `unsupported`, `rejected`, or the abort reason of the
+   * `unavailable`, `rejected`, or the abort reason of the
    * request's signal.
    */
   async send(request: AnswerRequest): Promise<AnswerResponse> {
@@ -90,7 +80,6 @@ export class Transport {
     const path = `/v1/stream/${name}:answer${query && `?${query}`}`;
     let hasTimedOut = retryTimeoutMs === 0;
     let cancelTimeout: (() => void) | undefined;
-    let oldAgentAttempts = 0;
     try {
       for (let attempt = 0;; attempt++) {
         request.signal?.throwIfAborted();
@@ -104,12 +93,6 @@ export class Transport {
         request.signal?.throwIfAborted();
         if (this.#urlIndex === index) {
           this.#urlIndex = (index + 1) % urls.length;
-        }
-        oldAgentAttempts = result.code === "unsupported"
-          ? oldAgentAttempts + 1
-          : 0;
-        if (oldAgentAttempts === OLD_AGENT_ATTEMPTS_PER_URL * urls.length) {
-          throw result;
         }
         // Try every agent once without a delay, regardless of the timeout.
         if (attempt + 1 < urls.length) continue;
@@ -188,12 +171,6 @@ function classifyResponse(
     0,
     REASON_CHARS_MAX,
   );
-  if (status === 400 && reason === OLD_AGENT_RESPONSE) {
-    return new ResumableStoreError(
-      "unsupported",
-      `${errorPrefix}: this version of the resumable store needs agents of version 0.3.0 or later; upgrade the agents`,
-    );
-  }
   // Proxies such as Cloudflare report an unreachable server with 520 and above.
   const isTransient = RETRYABLE_STATUSES.includes(status) || status >= 520;
   return new ResumableStoreError(

@@ -93,7 +93,7 @@ class Writer {
       }, (error) => this.failure ??= error);
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
       // Released clients have this method only under its old name.
-      await producer.room();
+      await producer.waitForCapacity();
     }
     await producer.close();
   }

@@ -1,7 +1,6 @@
 /** Tests `client.queue()` against a real agent. */
 import assert from "node:assert/strict";
-import { createClient, Queues } from "../../../net/client/mod.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { createClient } from "../../../net/client/mod.ts";
 import { setWarningHandler } from "../../../net/os/options.ts";
 import { TestCluster } from "../../cli/support/cluster.ts";
 import { freePort } from "../../support/free_port.ts";
@@ -209,10 +208,10 @@ Deno.test("JobQueue", async (t) => {
       },
     );
     assert.equal((await queue.get("a")).attempts, 2);
-    assert.deepEqual([await queue.retry("a"), await queue.retry("b")], [
-      false,
-      false,
-    ]);
+    assert.deepEqual(
+      [await queue.retry("a"), await queue.retry("b")],
+      [false, false],
+    );
   });
 
   await t.step("cancel() ends a wait, and aborts a running job", async () => {
@@ -234,10 +233,10 @@ Deno.test("JobQueue", async (t) => {
     });
     const { state, result } = await queue.get("now");
     assert.deepEqual([state, result], ["canceled", undefined]);
-    assert.deepEqual([await queue.cancel("now"), await queue.cancel("none")], [
-      false,
-      false,
-    ]);
+    assert.deepEqual(
+      [await queue.cancel("now"), await queue.cancel("none")],
+      [false, false],
+    );
   });
 
   await t.step(
@@ -343,10 +342,13 @@ Deno.test("JobQueue", async (t) => {
       const [info] = await Array.fromAsync(
         client.queues.list({ log: "paused" }),
       );
-      assert.deepEqual([info.queue, info.isPaused, info.limits], ["q", true, {
-        runningMax: 2,
-        rateMax: 50,
-      }]);
+      assert.deepEqual(
+        [info.queue, info.isPaused, info.limits],
+        ["q", true, {
+          runningMax: 2,
+          rateMax: 50,
+        }],
+      );
       assert.equal((await queue.resume()).changed, 1);
     },
   );
@@ -366,16 +368,14 @@ Deno.test("JobQueue", async (t) => {
     assert.match(job.id, /^tick@\d{4}-/);
     assert.deepEqual(job.data, { n: 1 });
     const [{ id, everyMs, overlap, missed }] = await queue.schedules();
-    assert.deepEqual([id, everyMs, overlap, missed], [
-      "tick",
-      1_000,
-      false,
-      "skip",
-    ]);
-    assert.deepEqual([
-      await queue.unschedule("tick"),
-      await queue.unschedule("tick"),
-    ], [true, false]);
+    assert.deepEqual(
+      [id, everyMs, overlap, missed],
+      ["tick", 1_000, false, "skip"],
+    );
+    assert.deepEqual(
+      [await queue.unschedule("tick"), await queue.unschedule("tick")],
+      [true, false],
+    );
   });
 
   await t.step("misspelt and misplaced options are errors", async () => {
@@ -448,22 +448,6 @@ Deno.test("JobQueue", async (t) => {
         assert.deepEqual([await waiting, runs], ["kept", 1]);
       });
     },
-  );
-});
-
-Deno.test("Queues reports an agent that ignores topics and IDs", async () => {
-  const older = { details: { kind: "older_agent" }, message: /before 0\.8\.0/ };
-  const response = { partitions: 0, id: "", changed: [], skipped: [] };
-  const queues = new Queues(() => Promise.resolve(response));
-  const queue = { log: "t", queue: "q" };
-  await assert.rejects(queues.open({ topic: "t" }), older);
-  await assert.rejects(queues.job({ ...queue, id: "a" }), older);
-  await assert.rejects(queues.discardJobs({ ...queue, ids: ["a"] }), older);
-  const details = { kind: "unknown_log" };
-  const missing = new ProglogError("not_found", "no log", { details });
-  await assert.rejects(
-    new Queues(() => Promise.reject(missing)).open({ topic: "t" }),
-    older,
   );
 });
 

@@ -77,7 +77,6 @@ export function listCalls(archive = "file:///archive") {
     },
     "Producer.send": { args: [records, {}] },
     "Producer.waitForCapacity": {},
-    "Producer.room": {},
     "Producer.close": {},
     "ProglogClient.consume": { args: [{ log }] },
     "ProglogClient.records": { args: [{ log }] },

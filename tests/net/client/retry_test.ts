@@ -28,19 +28,17 @@ Deno.test("errorToReport() prefers an earlier loss of quorum to a timeout", asyn
   );
 });
 
-Deno.test("errorToReport() prefers an earlier unsupported feature to a timeout", async () => {
+Deno.test("errorToReport() prefers a pending upgrade to a timeout", async () => {
   const time = new InstantTime();
   const env = { clock: time, scheduler: time, random: new SeededRandom(1) };
-  for (const kind of ["feature_unsupported", "feature_unconfirmed"]) {
-    const retry = new RetryState(env, 10_000);
-    await retry.backOff(
-      new ProglogError("unavailable", "node-2 does not support the feature", {
-        details: { kind },
-        outcome: "not_done",
-      }),
-    );
-    assert.match(retry.errorToReport(TIMEOUT).message, /node-2/);
-  }
+  const retry = new RetryState(env, 10_000);
+  await retry.backOff(
+    new ProglogError("unavailable", "node-2 is not upgraded", {
+      details: { kind: "upgrade_pending" },
+      outcome: "not_done",
+    }),
+  );
+  assert.equal(retry.errorToReport(TIMEOUT).details.kind, "upgrade_pending");
 });
 
 Deno.test("errorToReport() prefers an unfinished restore to a timeout", async () => {

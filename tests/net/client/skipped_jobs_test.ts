@@ -1,4 +1,4 @@
-/** Tests how the client treats jobs and options that a leader skips or ignores. */
+/** Tests how the client treats jobs that a leader skips. */
 import assert from "node:assert/strict";
 import { CallOrder } from "../../../net/client/call_order.ts";
 import { JobQueue } from "../../../net/client/job_queue.ts";
@@ -61,18 +61,6 @@ Deno.test("JobQueue.cancel() and retry() return false for a job that is done", a
   assert.equal(await queue.cancel("a"), false);
   assert.equal(await queue.retry("a"), false);
   assert.equal(requests.length, 2);
-});
-
-Deno.test("JobQueue.retry() changes nothing if the leader would ignore the new data", async () => {
-  const { queue, requests } = createQueue(JobState.DEAD, [CHANGED]);
-  await assert.rejects(queue.retry("a", { data: 1 }), /version before 0\.9\.0/);
-  assert.deepEqual(requests.map(({ dryRun }) => dryRun), [true]);
-});
-
-Deno.test("JobQueue.retry() reports that an older leader has taken over after the dry run", async () => {
-  const accepted = { ...CHANGED, acceptsValue: true };
-  const { queue } = createQueue(JobState.DEAD, [accepted, CHANGED]);
-  await assert.rejects(queue.retry("a", { data: 1 }), /with its former data/);
 });
 
 Deno.test("Queues.retryJobs() accepts a value only for one job", async () => {

@@ -1,5 +1,6 @@
 /** Tests workers of a topic, in the client and the CLI, against a real agent. */
 import assert from "node:assert/strict";
+import { QUEUE_COUNT_MAX } from "../../../core/limits.ts";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Job, TopicWorkOptions } from "../../../net/client/mod.ts";
 import { createTopicQueues } from "../../../net/client/topic_queues.ts";
@@ -85,17 +86,19 @@ Deno.test("a worker of a topic", async (t) => {
   );
 
   await t.step("creates no queue if the topic needs too many", async () => {
-    await client.topics.create("d", { partitionCount: 999 });
-    assert.equal(await client.queues.getCountMax(), 20_000);
+    await client.topics.create("d", { partitionCount: 2 });
     const topic = await client.topics.describe("d", { partitions: true });
-    // An agent before 0.8.0 does not report its limit.
+    const others = Array(QUEUE_COUNT_MAX - 1).fill({
+      log: "e",
+      queue: "other",
+    });
     const queues = {
-      list: () => client.queues.list(),
-      getCountMax: () => Promise.resolve(0),
+      list: () => ReadableStream.from(others),
+      import: (request) => client.queues.import(request),
     };
     await assert.rejects(
       createTopicQueues(queues, topic, { queue: "q" }),
-      /the limit is 1000/,
+      { code: "too_large", details: { kind: "topic_queues" } },
     );
     assert.deepEqual(await listQueues("d"), []);
   });

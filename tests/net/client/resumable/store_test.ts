@@ -111,9 +111,10 @@ Deno.test("an answer has one writer and one outcome", (t) =>
         await store.acquire("owned");
         const headers = { "content-type": "application/octet-stream" };
         for (
-          const init of [{ headers, body: "x" }, {
-            headers: { "stream-closed": "true" },
-          }]
+          const init of [
+            { headers, body: "x" },
+            { headers: { "stream-closed": "true" } },
+          ]
         ) {
           const response = await fetch(`${url}/v1/stream/answers/owned`, {
             method: "POST",
@@ -382,7 +383,7 @@ Deno.test("the store accepts valid input and rejects invalid input", (t) =>
       for (const id of ids) {
         assert.deepEqual(await roundTrip(id, [`${id}`]), { text: `${id}` });
       }
-      // The longest name that fits is not hashed, as in version 0.2.0.
+      // The longest name that fits is not hashed.
       await client.logs.describe(`answers/${"g".repeat(192)}`);
     });
 

@@ -98,15 +98,6 @@ Deno.test("a response from a proxy is not mistaken for a missing or complete ans
   }
 });
 
-Deno.test("a request skips an agent of version 0.2.0", async () => {
-  const { world, store } = setUp();
-  world.respond = (request) =>
-    request.host === "a"
-      ? new Response("This is no name of a stream\n", { status: 400 })
-      : accept(request);
-  assert.equal(await store.acquire("x"), "producer");
-});
-
 Deno.test("read() stops retrying when it is aborted", async () => {
   const { world, time, store } = setUp();
   world.respond = refuseConnection;

@@ -1,6 +1,6 @@
 /** Parses and formats timestamps in the local time zone. */
 import { formatElapsed } from "../../core/text/units.ts";
-import { checkDate } from "../../core/text/calendar.ts";
+import { checkDate } from "../../core/text/iso_time.ts";
 import { type Parsed, parseDurationMs } from "./units.ts";
 
 /**

@@ -1,9 +1,10 @@
 /** Parses and formats ISO 8601 times, independently of the machine's time zone. */
-import { daysInMonth } from "./calendar.ts";
-import { DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS } from "../timing/time.ts";
 
+/** The forms of ISO 8601 and RFC 3339 that are accepted, and "UTC" as a zone. */
 const ISO_TIME =
-  /^(\d{4})-(\d\d)-(\d\d)(?:[T ](\d\d):(\d\d)(?::(\d\d(?:[.,]\d+)?))? ?(Z|UTC|([+-])(\d\d)(?::?(\d\d))?)?)?$/i;
+  /^(?<date>\d{4}-\d\d-\d\d)(?:[T ](?<time>\d\d:\d\d)(?::(?<second>\d\d(?:[.,]\d+)?))? ?(?<zone>Z|UTC|[+-]\d\d(?::?\d\d)?)?)?$/i;
+/** The latest time that `Temporal` can represent. */
+const TIME_MAX_MS = 8.64e15;
 
 /** A parsed time. */
 export interface IsoTime {
@@ -21,51 +22,48 @@ export interface IsoTime {
  * or time that does not exist.
  */
 export function parseIsoTime(text: string): IsoTime | undefined {
-  const match = ISO_TIME.exec(text);
-  if (match === null) return undefined;
-  const parseGroup = (index: number) =>
-    Number(match[index]?.replace(",", ".") ?? 0);
-  const [year, month, day] = [parseGroup(1), parseGroup(2), parseGroup(3)];
-  const [hour, minute, second] = [parseGroup(4), parseGroup(5), parseGroup(6)];
-  const [zoneHours, zoneMinutes] = [parseGroup(9), parseGroup(10)];
-  const isValid = day >= 1 && day <= daysInMonth(year, month) && hour < 24 &&
-    minute < 60 && second < 61 && zoneHours < 24 && zoneMinutes < 60;
-  if (!isValid) return undefined;
-  let days = daysBeforeYear(year) - daysBeforeYear(1970) + day - 1;
-  for (let earlierMonth = 1; earlierMonth < month; earlierMonth++) {
-    days += daysInMonth(year, earlierMonth);
-  }
-  const zoneOffsetMinutes = (match[8] === "-" ? -1 : 1) *
-    (zoneHours * 60 + zoneMinutes);
-  const minutes = (days * 24 + hour) * 60 + minute - zoneOffsetMinutes;
+  const groups = ISO_TIME.exec(text)?.groups;
+  if (groups === undefined) return undefined;
+  const { date, time = "00:00", second = "0", zone } = groups;
+  const offset = zone?.replace(/UTC/i, "Z") ?? "Z";
+  // The seconds are added separately, so that a leap second starts the next minute.
+  const minuteMs = parseInstant(`${date}T${time}${offset}`);
+  const seconds = Number(second.replace(",", "."));
+  if (minuteMs === undefined || seconds >= 61) return undefined;
   return {
-    timeMs: minutes * 60_000 + Math.round(second * 1e6) / 1e3,
-    hasZone: match[7] !== undefined,
+    timeMs: minuteMs + Math.round(seconds * 1e6) / 1e3,
+    hasZone: zone !== undefined,
   };
 }
 
-/** Formats a non-negative Unix time in UTC, such as "2026-01-31T07:30:00.000Z". */
-export function formatIsoTime(timeMs: number): string {
-  const pad = (value: number, digits = 2): string =>
-    String(Math.floor(value)).padStart(digits, "0");
-  let days = Math.floor(timeMs / DAY_MS) + daysBeforeYear(1970);
-  let year = Math.floor(days / 366) + 1;
-  while (daysBeforeYear(year + 1) <= days) year += 1;
-  days -= daysBeforeYear(year);
-  let month = 1;
-  while (days >= daysInMonth(year, month)) days -= daysInMonth(year, month++);
-  const time = [
-    timeMs % DAY_MS / HOUR_MS,
-    timeMs % HOUR_MS / MINUTE_MS,
-    timeMs % MINUTE_MS / SECOND_MS,
-  ].map((value) => pad(value)).join(":");
-  const date = `${pad(year, 4)}-${pad(month)}-${pad(days + 1)}`;
-  return `${date}T${time}.${pad(timeMs % SECOND_MS, 3)}Z`;
+/**
+ * Checks the YYYY-MM-DD at the start of `text`, because `Date.parse` silently turns
+ * February 30 into March 2. Returns "no such date: ..." if that day does not exist,
+ * and undefined if it does or if `text` has another form.
+ */
+export function checkDate(text: string): string | undefined {
+  const [date] = /^\d{4}-\d\d-\d\d/.exec(text) ?? [];
+  if (date === undefined) return undefined;
+  const exists = parseInstant(`${date}T00:00Z`) !== undefined;
+  return exists ? undefined : `no such date: ${date}`;
 }
 
-function daysBeforeYear(year: number): number {
-  const fullYears = year - 1;
-  return fullYears * 365 + Math.floor(fullYears / 4) -
-    Math.floor(fullYears / 100) +
-    Math.floor(fullYears / 400);
+/**
+ * Formats a non-negative Unix time in UTC, such as "2026-01-31T07:30:00.000Z". A time
+ * after the year 275760 appears as the latest one that can be represented.
+ */
+export function formatIsoTime(timeMs: number): string {
+  const wholeMs = Math.min(Math.floor(timeMs), TIME_MAX_MS);
+  return Temporal.Instant.fromEpochMilliseconds(wholeMs)
+    .toString({ smallestUnit: "millisecond" });
+}
+
+/** Returns the Unix time of an instant, or undefined if a field is out of range. */
+function parseInstant(text: string): number | undefined {
+  try {
+    return Temporal.Instant.from(text).epochMilliseconds;
+  } catch (error) {
+    if (error instanceof RangeError) return undefined;
+    throw error;
+  }
 }

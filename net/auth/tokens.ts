@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { randomBytes, timingSafeEqual } from "node:crypto";
-import { checkDate } from "../../core/text/calendar.ts";
+import { checkDate } from "../../core/text/iso_time.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { digestSet } from "./digest.ts";

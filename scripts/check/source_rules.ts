@@ -14,7 +14,7 @@ import {
  * arguments.
  */
 const IMPURE_GLOBALS =
-  /\b(Deno|Date|Math\s*\.\s*random|performance|crypto|console|process|setTimeout|setInterval|setImmediate|queueMicrotask|fetch)\b(?!\s*[?]?:)/g;
+  /\b(Deno|Date|Temporal\s*\.\s*Now|Math\s*\.\s*random|performance|crypto|console|process|setTimeout|setInterval|setImmediate|queueMicrotask|fetch)\b(?!\s*[?]?:)/g;
 
 /** Matches uses of the `Deno` global, which only net/os and scripts may use. */
 const DENO_GLOBAL = /\bDeno\b(?!\s*[?]?:)/g;

@@ -1,5 +1,5 @@
 /** Converts between Avro's dates and times and ISO 8601, for the years 0000 to 9999. */
-import { checkDate } from "../../../core/text/calendar.ts";
+import { checkDate } from "../../../core/text/iso_time.ts";
 import type { TimeType } from "./types.ts";
 
 const DAY_SECONDS = 86_400;

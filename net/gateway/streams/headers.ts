@@ -1,7 +1,7 @@
 /** Parses and formats the headers and offset tokens of Durable Streams 1.0. */
 import { getHeader, sendResponse } from "../../protocol/http/response.ts";
 import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
-import { checkDate } from "../../../core/text/calendar.ts";
+import { checkDate } from "../../../core/text/iso_time.ts";
 import {
   isSameMediaType,
   mediaType,

@@ -54,10 +54,26 @@ export interface TrustedPath {
   readonly intermediatesLeft: number;
 }
 
+/** The cause for which a chain is not trusted. */
+export interface Rejection {
+  /** "unchecked_certificate" is for a chain that may be genuine. */
+  readonly kind:
+    | "unknown_issuer"
+    | "unchecked_certificate"
+    | "invalid_certificate";
+  readonly reason: string;
+}
+
 /** The result of verifying a chain. */
 export type Verification =
   | { readonly ok: true; readonly path: TrustedPath }
-  | { readonly ok: false; readonly reason: string };
+  | ({ readonly ok: false } & Rejection);
+
+/** The rejection of a certificate that cannot be parsed. */
+export const MALFORMED: Rejection = {
+  kind: "unchecked_certificate",
+  reason: `${UNCHECKED_REASON}: it is malformed`,
+};
 
 /** Verifies chains against a fixed set of CAs. */
 export class ChainVerifier {
@@ -141,10 +157,10 @@ export class ChainVerifier {
   ): Verification {
     const isIssuerKnown = [leaf, ...intermediates, ...this.#trustAnchors]
       .some(({ subject }) => subject === leaf.issuer);
-    if (isIssuerKnown) return reject(NOT_SIGNED_REASON);
-    return reject(
-      `${NOT_SIGNED_REASON}, or its holder must also send the intermediate CA`,
-    );
+    const reason = isIssuerKnown
+      ? NOT_SIGNED_REASON
+      : `${NOT_SIGNED_REASON}, or its holder must also send the intermediate CA`;
+    return { ok: false, kind: "unknown_issuer", reason };
   }
 
   #isTrustAnchor({ der }: Certificate): boolean {
@@ -271,9 +287,10 @@ function intersect(left: Validity, right: Validity): Validity {
 
 /** Rejects a chain that may be genuine. `problem` continues a sentence after "it". */
 function rejectUnchecked(problem: string): Verification {
-  return reject(`${UNCHECKED_REASON}: it ${problem}`);
+  const reason = `${UNCHECKED_REASON}: it ${problem}`;
+  return { ok: false, kind: "unchecked_certificate", reason };
 }
 
 function reject(reason: string): Verification {
-  return { ok: false, reason };
+  return { ok: false, kind: "invalid_certificate", reason };
 }

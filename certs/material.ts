@@ -273,7 +273,8 @@ export function findServerProblem(
   { nowMs, host }: { readonly nowMs: number; readonly host?: Host | undefined },
 ): string | undefined {
   const result = verifyChain(material, nowMs);
-  return result.ok ? checkServerConstraints(result.path, host) : result.reason;
+  if (!result.ok) return result.reason;
+  return checkServerConstraints(result.path, host)?.reason;
 }
 
 function verifyChain(

@@ -9,7 +9,7 @@ import {
   hasPurpose,
   readExtension,
 } from "./certificate.ts";
-import type { TrustedPath } from "./chain_verifier.ts";
+import type { Rejection, TrustedPath } from "./chain_verifier.ts";
 import { decodeLatin1, type DerValue, readDer, TAG } from "./der.ts";
 
 /** A DNS name, or the 4 or 16 bytes of an IP address. */
@@ -19,23 +19,30 @@ export type Host = string | Uint8Array;
 const SUBTREES_TAG = { permitted: 0xa0, excluded: 0xa1 } as const;
 
 /**
- * Returns the reason if a path is not valid for a server. Without `host`, it checks only
+ * Returns a rejection if a path is not valid for a server. Without `host`, it checks only
  * the purpose.
  */
 export function checkServerConstraints(
   { certificates }: Pick<TrustedPath, "certificates">,
   host: Host | undefined,
-): string | undefined {
+): Rejection | undefined {
   if (
     !certificates.every((certificate) => hasPurpose(certificate, "serverAuth"))
   ) {
-    return "the certificate is not valid for a server: it or one of its CAs lacks the purpose serverAuth";
+    return {
+      kind: "invalid_certificate",
+      reason:
+        "the certificate is not valid for a server: it or one of its CAs lacks the purpose serverAuth",
+    };
   }
   const issuers = certificates.slice(0, -1);
   if (host === undefined || issuers.every((ca) => allowsHost(ca, host))) {
     return undefined;
   }
-  return "the certificate's CA may not issue certificates for this host";
+  return {
+    kind: "invalid_certificate",
+    reason: "the certificate's CA may not issue certificates for this host",
+  };
 }
 
 function allowsHost({ tbsFields }: Certificate, host: Host): boolean {

@@ -9,7 +9,7 @@ import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { METADATA } from "../protocol/kafka/messages/cluster.ts";
 import type { ValueOf } from "../protocol/kafka/schema.ts";
 import { type ClientConfig, type Options, readConfig } from "./config.ts";
-import { Connection } from "./connection.ts";
+import { Connection, type FailureKind } from "./connection.ts";
 import { logIn } from "./sasl.ts";
 import type { ClusterMetadata, KafkaClient, TopicMetadata } from "./types.ts";
 
@@ -126,8 +126,10 @@ class ClusterClient implements KafkaClient {
       this.#preferred = [address];
       return result;
     } catch (error) {
+      const { failureKind } = connection;
       connection.close();
-      throw isProglogError(error) ? this.#explain(error, name) : error;
+      if (!isProglogError(error)) throw error;
+      throw this.#explain(error, name, failureKind);
     } finally {
       this.#connections.set(connection, name);
       signal?.removeEventListener("abort", abort);
@@ -154,11 +156,15 @@ class ClusterClient implements KafkaClient {
   }
 
   /** Adds the address, and a remedy unless the settings have already worked. */
-  #explain({ code, message, details }: ProglogError, name: string): Error {
+  #explain(
+    { code, message, details }: ProglogError,
+    name: string,
+    failureKind: FailureKind | undefined,
+  ): Error {
     const isGiven = this.#config.addrs.map(formatEndpoint).includes(name);
     const origin = isGiven ? "" : ", an address that the broker advertised";
     const isFirst = this.#clusterId === undefined;
-    const remedy = isFirst ? findRemedy(message, this.#config) : "";
+    const remedy = isFirst ? findRemedy(failureKind, this.#config) : "";
     if (remedy && code === "unavailable") code = "invalid_argument";
     const reason = remedy ? `${message}; ${remedy}` : message;
     const text = `Cannot read from Kafka at ${name}${origin}: ${reason}`;
@@ -225,24 +231,31 @@ async function handshake(
   return (await connection.send(METADATA, { topics: [] })).clusterId ?? "";
 }
 
-/** Returns the remedy for the reason of a failed handshake, if one is known. */
-function findRemedy(reason: string, config: ClientConfig): string {
+/** Returns the remedy for a failed handshake, or "" if none is known. */
+function findRemedy(
+  kind: FailureKind | undefined,
+  config: ClientConfig,
+): string {
   const own = config.tls ? "SSL" : "PLAINTEXT";
   const other = config.tls ? "PLAINTEXT" : "SSL";
-  if (/client cert|rejected/.test(reason)) return "check ssl.keystore.location";
-  if (/not signed/.test(reason)) return "set ssl.truststore.location to its CA";
-  if (/does not name/.test(reason)) {
-    return "use a name in it, or set ssl.endpoint.identification.algorithm to an empty value";
+  switch (kind) {
+    case "client_rejected":
+    case "handshake_rejected":
+      return "check ssl.keystore.location";
+    case "unknown_issuer":
+      return "set ssl.truststore.location to its CA";
+    case "wrong_host":
+      return "use a name in it, or set ssl.endpoint.identification.algorithm to an empty value";
+    case "unproven_key":
+      return "check that the address is the broker's, and that its key store has the key of its certificate";
+    case "unchecked_certificate":
+      return "to accept any server, set enable.ssl.certificate.verification=false";
+    case "wrong_protocol":
+    case "closed_at_once":
+      return `check the port, or try security.protocol=${other} or SASL_${other}`;
+    case "closed":
+      return config.login ? "" : `to log in, set security.protocol=SASL_${own}`;
+    default:
+      return "";
   }
-  if (/has not proved/.test(reason)) {
-    return "check that the address is the broker's, and that its key store has the key of its certificate";
-  }
-  if (/cannot be checked/.test(reason)) {
-    return "to accept any server, set enable.ssl.certificate.verification=false";
-  }
-  if (/closed at once|not speak/.test(reason)) {
-    return `check the port, or try security.protocol=${other} or SASL_${other}`;
-  }
-  const needsLogin = /was closed/.test(reason) && config.login === undefined;
-  return needsLogin ? `to log in, set security.protocol=SASL_${own}` : "";
 }

@@ -10,7 +10,12 @@ import { MessageReader } from "../protocol/kafka/message_reader.ts";
 import { MessageWriter } from "../protocol/kafka/message_writer.ts";
 import { API_VERSIONS } from "../protocol/kafka/messages/connection.ts";
 import type { Api } from "../protocol/kafka/schema.ts";
-import { explainServerFailure, isHangUp } from "../transport/tls_errors.ts";
+import {
+  classifyServerFailure,
+  explainServerFailure,
+  isHangUp,
+  type ServerFailureKind,
+} from "../transport/tls_errors.ts";
 import type { KafkaClient } from "./types.ts";
 
 /** The keys of the only APIs that are sent. None of them changes the cluster. */
@@ -43,6 +48,19 @@ const PROGRESS_BYTES = 256 * 1024;
 /** Maximum timeout, including the delay that a quota announces. */
 const TIMEOUT_MAX_MS = 3_600_000;
 
+/** The failures in which one side does not trust the other. */
+const TRUST_FAILURES: ReadonlySet<FailureKind> = new Set([
+  "unknown_issuer",
+  "unchecked_certificate",
+  "invalid_certificate",
+  "wrong_host",
+  "unproven_key",
+  "client_rejected",
+]);
+
+/** The cause that has ended a connection. "closed_at_once" precedes the first response. */
+export type FailureKind = ServerFailureKind | "closed" | "closed_at_once";
+
 /** A connection to a broker. Its errors state a reason, and callers add the action. */
 export class Connection {
   /** The wall time after which no request may start, because the session ends. */
@@ -55,6 +73,7 @@ export class Connection {
   #response: PromiseWithResolvers<Uint8Array> | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #failure: ProglogError | undefined;
+  #failureKind: FailureKind | undefined;
   #correlationId = 0;
   /** The time by which the broker's quota delays the next request. */
   #throttleMs = 0;
@@ -64,20 +83,27 @@ export class Connection {
     this.#socket = socket.setNoDelay(true);
     this.#timeoutMs = timeoutMs;
     socket.on("data", (chunk: Uint8Array) => this.#receive(chunk));
-    const explainClose = () =>
-      `the connection was closed${this.#correlationId > 1 ? "" : " at once"}`;
-    socket.on("close", () => this.close("unavailable", explainClose()));
+    socket.on("close", () => {
+      const reason = "the connection was closed";
+      if (this.#correlationId > 1) this.#fail("closed", "unavailable", reason);
+      else this.#fail("closed_at_once", "unavailable", `${reason} at once`);
+    });
     socket.on("error", (error) => {
       if (isHangUp(error)) return; // The "close" event follows.
-      const reason = explainServerFailure(error);
-      const isTrustError = reason.includes("certificate");
-      this.close(isTrustError ? "unauthenticated" : "unavailable", reason);
+      const kind = classifyServerFailure(error);
+      const code = TRUST_FAILURES.has(kind) ? "unauthenticated" : "unavailable";
+      this.#fail(kind, code, explainServerFailure(error));
     });
   }
 
   /** Whether the connection can carry another request. */
   get isUsable(): boolean {
     return this.#failure === undefined && Date.now() < this.expiresAtMs;
+  }
+
+  /** The cause that has ended the connection, or undefined while it is open. */
+  get failureKind(): FailureKind | undefined {
+    return this.#failureKind;
   }
 
   /** Requests the versions that the broker supports. It must be the first request. */
@@ -122,6 +148,11 @@ export class Connection {
 
   /** Closes the connection. A request in flight rejects with the given error. */
   close(code: ErrorCode = "cancelled", reason = "it was cancelled"): void {
+    this.#fail("other", code, reason);
+  }
+
+  #fail(kind: FailureKind, code: ErrorCode, reason: string): void {
+    this.#failureKind ??= kind;
     this.#failure ??= new ProglogError(code, reason);
     this.#response?.reject(this.#failure);
     clearTimeout(this.#timer);
@@ -135,7 +166,7 @@ export class Connection {
     if (message === undefined) return this.#frames.retain();
     if (message.sizeBytes > RESPONSE_BYTES_MAX) {
       const reason = "it does not speak Kafka, or its response is too large";
-      return this.close("invalid_argument", reason);
+      return this.#fail("wrong_protocol", "invalid_argument", reason);
     }
     const { length } = message.received;
     if (length === message.sizeBytes) {

@@ -6,25 +6,28 @@ import { X509Certificate } from "node:crypto";
 import { parseCertificate } from "../../certs/certificate.ts";
 import { readHosts } from "../../certs/certificate_identity.ts";
 import {
+  MALFORMED,
   NOT_SIGNED_REASON,
-  UNCHECKED_REASON,
+  type Rejection,
 } from "../../certs/chain_verifier.ts";
 import { decodeCertificates } from "../../certs/pem.ts";
 import { checkServerConstraints } from "../../certs/server_constraints.ts";
 
 /**
- * Returns the reason if the CAs of a chain may not issue its common name for a host.
+ * Returns a rejection if the CAs of a chain may not issue its common name for a host.
  * The runtime must have verified the chain, against `ca` if that is set.
  */
 export function checkCommonNameConstraints(
   chain: readonly Uint8Array[],
   { host, ca }: { readonly host: string; readonly ca: string | undefined },
-): string | undefined {
+): Rejection | undefined {
   const [leaf] = chain;
-  if (leaf === undefined) return `${UNCHECKED_REASON}: it is malformed`;
+  if (leaf === undefined) return MALFORMED;
   if (readHosts(leaf).names.length > 0) return undefined;
   const path = ca === undefined ? chain : findSignedPath(chain, ca);
-  if (path === undefined) return NOT_SIGNED_REASON;
+  if (path === undefined) {
+    return { kind: "unknown_issuer", reason: NOT_SIGNED_REASON };
+  }
   const certificates = path.flatMap((der) => parseCertificate(der) ?? []);
   return checkServerConstraints(
     { certificates: certificates.toReversed() },

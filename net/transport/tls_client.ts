@@ -15,13 +15,17 @@
 import { isIP, type Socket } from "node:net";
 import process from "node:process";
 import { connect, type TLSSocket } from "node:tls";
-import { ChainVerifier, UNCHECKED_REASON } from "../../certs/chain_verifier.ts";
+import {
+  ChainVerifier,
+  MALFORMED,
+  type Rejection,
+} from "../../certs/chain_verifier.ts";
 import { checkServerConstraints } from "../../certs/server_constraints.ts";
 import { checkCertificateHost, parseAddress } from "./certificate_hosts.ts";
 import { checkCommonNameConstraints } from "./common_name_constraints.ts";
 import { guardChainReads, readPeerChain } from "./peer_chain.ts";
 import { freeWhenClosed } from "./tcp_handle.ts";
-import { explainUnsupportedChain } from "./tls_errors.ts";
+import { explainUnsupportedChain, verificationError } from "./tls_errors.ts";
 
 /**
  * The checks of a server: "any_host" accepts a certificate for another host, and "none"
@@ -112,17 +116,21 @@ export class TlsClient {
     const { verification = "full" } = this.#options;
     if (verification === "none") return undefined;
     const checkedHost = verification === "full" ? host : undefined;
-    const reason = this.#checkChain(socket, checkedHost);
-    if (reason !== undefined) return new Error(reason);
+    const rejection = this.#checkChain(socket, checkedHost);
+    if (rejection !== undefined) return verificationError(rejection);
     if (!socket.authorized) {
-      return new Error(explainUnsupportedChain(readPeerChain(socket)));
+      const reason = explainUnsupportedChain(readPeerChain(socket));
+      return verificationError({ kind: "unchecked_certificate", reason });
     }
     if (checkedHost === undefined) return undefined;
     return checkCertificateHost(host, socket.getPeerCertificate());
   }
 
-  /** Returns the reason if the additional checks reject the chain of a socket. */
-  #checkChain(socket: TLSSocket, host: string | undefined): string | undefined {
+  /** Returns a rejection if the additional checks reject the chain of a socket. */
+  #checkChain(
+    socket: TLSSocket,
+    host: string | undefined,
+  ): Rejection | undefined {
     const isAddress = host !== undefined && isIP(host) !== 0;
     if (this.#verifier === undefined) {
       if (host === undefined || isAddress) return undefined;
@@ -131,11 +139,9 @@ export class TlsClient {
     }
     const chain = readPeerChain(socket);
     // A server always sends a certificate, so the runtime has failed to parse it.
-    if (chain.length === 0) {
-      return `${UNCHECKED_REASON}: it is malformed`;
-    }
+    if (chain.length === 0) return MALFORMED;
     const result = this.#verifier.verify(chain, Date.now());
-    if (!result.ok) return result.reason;
+    if (!result.ok) return result;
     return checkServerConstraints(
       result.path,
       isAddress ? parseAddress(host) : host,
@@ -150,6 +156,7 @@ export class TlsClient {
 function explainMissingProof(error: Error & { code?: string }): void {
   if (error.code !== "UNABLE_TO_VERIFY_LEAF_SIGNATURE") return;
   delete error.code;
+  Object.assign(error, { failureKind: "unproven_key" });
   error.message =
     "the certificate has a key or a critical extension that cannot be checked, or the server has not proved that it has the key";
 }

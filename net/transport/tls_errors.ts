@@ -2,7 +2,43 @@
  * Translates TLS and socket errors into messages that name the likely cause.
  * The error codes are those observed in Deno's node:tls.
  */
-import { isCaCertificate } from "../../certs/chain_verifier.ts";
+import { isCaCertificate, type Rejection } from "../../certs/chain_verifier.ts";
+import { HOST_MISMATCH_CODE } from "./certificate_hosts.ts";
+
+/** The cause of a failed connection to a server. */
+export type ServerFailureKind =
+  /** The client does not trust the server. */
+  | Rejection["kind"]
+  | "wrong_host"
+  | "unproven_key"
+  /** The server does not trust the client. */
+  | "client_rejected"
+  /** The server ends the handshake for another reason. */
+  | "handshake_rejected"
+  | "wrong_protocol"
+  | "other";
+
+/** The error of a socket whose server has failed a check of `TlsClient`. */
+export interface VerificationError extends Error {
+  readonly failureKind: ServerFailureKind;
+}
+
+/** The kinds of the error codes of node:tls, apart from alerts. */
+const FAILURE_KINDS: ReadonlyMap<string, ServerFailureKind> = new Map([
+  [HOST_MISMATCH_CODE, "wrong_host"],
+  ["ERR_SSL_WRONG_VERSION_NUMBER", "wrong_protocol"],
+  ["ERR_SSL_BAD_SIGNATURE", "unproven_key"],
+  ["UNABLE_TO_VERIFY_LEAF_SIGNATURE", "unknown_issuer"],
+  ["UNABLE_TO_GET_ISSUER_CERT", "unknown_issuer"],
+  ["UNABLE_TO_GET_ISSUER_CERT_LOCALLY", "unknown_issuer"],
+  ["SELF_SIGNED_CERT_IN_CHAIN", "unknown_issuer"],
+  ["DEPTH_ZERO_SELF_SIGNED_CERT", "unknown_issuer"],
+  ["CERT_SIGNATURE_FAILURE", "unknown_issuer"],
+  ["PATH_LENGTH_EXCEEDED", "invalid_certificate"],
+  ["CERT_HAS_EXPIRED", "invalid_certificate"],
+  ["CERT_NOT_YET_VALID", "invalid_certificate"],
+  ["INVALID_PURPOSE", "invalid_certificate"],
+]);
 
 /** The reason for rejecting a plaintext client on a TLS port. */
 export const NO_TLS_REASON = "the client does not speak TLS";
@@ -90,10 +126,31 @@ export function explainServerFailure(error: Error): string {
     case "EPIPE":
       return "the server closed the connection during the handshake; it may not trust our certificate";
   }
-  if (code.startsWith("ERR_SSL_") && code.includes("ALERT")) {
-    return explainAlert(code);
-  }
+  if (isAlert(code)) return explainAlert(code);
   return explainVerification(code === "" ? error.message : code, error.message);
+}
+
+/** Returns the kind of the failure that `explainServerFailure` describes. */
+export function classifyServerFailure(
+  error: Error | VerificationError,
+): ServerFailureKind {
+  if ("failureKind" in error) return error.failureKind;
+  const code = errorCode(error);
+  if (!isAlert(code)) return FAILURE_KINDS.get(code) ?? "other";
+  if (code.endsWith("NO_APPLICATION_PROTOCOL")) return "wrong_protocol";
+  const isAboutClient = /CERTIFICATE|UNKNOWN_CA/.test(code);
+  return isAboutClient ? "client_rejected" : "handshake_rejected";
+}
+
+/** Returns the error for a server whose chain is rejected. */
+export function verificationError(
+  { kind, reason }: Rejection,
+): VerificationError {
+  return Object.assign(new Error(reason), { failureKind: kind });
+}
+
+function isAlert(code: string): boolean {
+  return code.startsWith("ERR_SSL_") && code.includes("ALERT");
 }
 
 function explainAlert(code: string): string {

@@ -2,6 +2,9 @@
  * Verifies the two kinds of signature that Deno's TLS accepts and its `node:crypto`
  * cannot check: ECDSA on P-521 with SHA-256, which is OpenSSL's default digest, and RSA
  * with more than 4,096 bits. All inputs are public, so timing does not matter.
+ *
+ * A handshake calls these functions synchronously, so a library cannot be loaded on
+ * demand. Importing `@noble/curves` would add 30 to 100 ms to the start of every client.
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";

@@ -36,15 +36,13 @@ export function decodePem(
   path: string,
   bytes: Uint8Array,
 ): PemText | undefined {
-  const utf8 = readUtf8(bytes);
-  if (utf8.ok) return { path, text: normalizeLines(utf8.text) };
+  // The blocks are ASCII, so replacement characters can change only the text around them.
+  const text = normalizeLines(new TextDecoder().decode(bytes));
+  if (text.includes("-----BEGIN ") || readUtf8(bytes).ok) return { path, text };
   if (DER_PREFIX.every((byte, index) => bytes[index] === byte)) {
     throw binaryFileError(path);
   }
-  const latin1 = new TextDecoder("latin1").decode(bytes);
-  return latin1.includes("-----BEGIN ")
-    ? { path, text: normalizeLines(latin1) }
-    : undefined;
+  return undefined;
 }
 
 function binaryFileError(path: string): ProglogError {

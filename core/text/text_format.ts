@@ -1,7 +1,7 @@
 /**
- * Decodes text files supplied by users. It recognizes compressed files and
- * encodings other than UTF-8, suggests how to convert them, and normalizes line
- * endings.
+ * Decodes the text files of users, which must be UTF-8, and normalizes their line
+ * endings. For input that is split into lines as bytes, it recognizes the formats in
+ * which that cannot work.
  */
 
 /** A file format that is not plain UTF-8 text. */
@@ -93,7 +93,7 @@ const UTF8_BOM = [0xef, 0xbb, 0xbf];
 
 /** The number of leading bytes searched for NUL, as in git. */
 const BINARY_CHECK_BYTES = 8_000;
-const [LF, CR] = [0x0a, 0x0d];
+const LF = 0x0a;
 
 /**
  * Reports whether the first bytes of a file look binary, that is, have a NUL
@@ -122,82 +122,35 @@ export type Utf8Result =
   | { readonly ok: true; readonly text: string }
   | {
     readonly ok: false;
-    /** A description of the problem, such as "line 3 is not UTF-8". */
+    /** The first line that is not text, starting at 1. */
+    readonly line: number;
+    /** The cause and its remedy, such as "line 3 is not UTF-8; save ...". */
     readonly problem: string;
-    /** Returns advice on how to fix the given file. */
-    readonly remedy: (file: string) => string;
   };
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
+const LINE_END = /\r\n|[\n\r]/;
 
-/** Decodes a complete UTF-8 file and strips its byte order mark. */
+/** Decodes a complete UTF-8 file, and strips its byte order mark. Text has no zero byte. */
 export function readUtf8(bytes: Uint8Array): Utf8Result {
-  const format = detectFileFormat(bytes) ?? detectUtf16WithoutBom(bytes);
-  if (format !== undefined) {
-    const problem = `its format is ${format.name}, not UTF-8 text`;
-    return { ok: false, problem, remedy: conversionRemedy(format) };
-  }
-  const nulIndex = bytes.indexOf(0);
-  if (nulIndex >= 0) {
-    const line = lineNumberAt(bytes, nulIndex);
-    const problem = `line ${line} has a zero byte, which is not valid in text`;
-    return { ok: false, problem, remedy: () => "remove it" };
-  }
   try {
-    return { ok: true, text: strictUtf8.decode(bytes) };
+    if (!bytes.includes(0)) return { ok: true, text: strictUtf8.decode(bytes) };
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
-    return describeInvalidUtf8(bytes);
   }
+  return describeInvalidText(bytes);
 }
 
-/**
- * Detects UTF-16 without a byte order mark: in ASCII text, every other byte is
- * zero.
- */
-function detectUtf16WithoutBom(bytes: Uint8Array): FileFormat | undefined {
-  const [first, second, third, fourth] = bytes;
-  const isLittleEndian = first !== 0 && second === 0 && third !== 0 &&
-    fourth === 0;
-  const isBigEndian = first === 0 && second !== 0 && third === 0 &&
-    fourth !== 0;
-  if (bytes.length % 2 !== 0 || !(isLittleEndian || isBigEndian)) {
-    return undefined;
-  }
-  const name = isLittleEndian ? "UTF-16LE" : "UTF-16BE";
-  return {
-    name,
-    convertCommand: (file) => `iconv -f ${name} -t UTF-8 ${file}`,
-  };
-}
-
-/**
- * Describes the first line that is not UTF-8. If it is mostly ASCII, the
- * encoding is probably Windows-1252.
- */
-function describeInvalidUtf8(bytes: Uint8Array): Utf8Result {
-  const lines = splitLines(bytes);
-  const lineIndex = lines.findIndex((line) => !isUtf8(line));
-  const line = lines[lineIndex] ?? bytes;
-  const nonAsciiCount = line.filter((byte) => byte >= 0x80).length;
-  const problem = `line ${lineIndex + 1} is not UTF-8`;
-  if (nonAsciiCount * 3 > line.length) {
-    return { ok: false, problem, remedy: () => "save it as UTF-8" };
-  }
-  return {
-    ok: false,
-    problem: `${problem} but probably Windows-1252`,
-    remedy: conversionRemedy({
-      convertCommand: (file) => `iconv -f WINDOWS-1252 -t UTF-8 ${file}`,
-    }),
-  };
-}
-
-function conversionRemedy(
-  { convertCommand }: Pick<FileFormat, "convertCommand">,
-) {
-  return (file: string) =>
-    `write its text to another file with \`${convertCommand(file)}\``;
+/** Locates the first zero byte or invalid sequence. */
+function describeInvalidText(bytes: Uint8Array): Utf8Result {
+  const lines = new TextDecoder().decode(bytes).split(LINE_END);
+  const index = lines.findIndex((line) => /[\0\ufffd]/.test(line));
+  const cause = lines[index]!.includes("\0")
+    ? "has a zero byte, as UTF-16 and binary files do"
+    : "is not UTF-8";
+  const line = index + 1;
+  const problem = `line ${line} ${cause}; save it as plain text in UTF-8`;
+  return { ok: false, line, problem };
 }
 
 /** Reports whether bytes are valid UTF-8. */
@@ -211,27 +164,12 @@ export function isUtf8(bytes: Uint8Array): boolean {
   }
 }
 
-function splitLines(bytes: Uint8Array): Uint8Array[] {
-  const lines: Uint8Array[] = [];
-  let start = 0;
-  bytes.forEach((byte, at) => {
-    if (byte !== LF && !(byte === CR && bytes[at + 1] !== LF)) return;
-    lines.push(bytes.subarray(start, at));
-    start = at + 1;
-  });
-  return [...lines, bytes.subarray(start)];
-}
-
-function lineNumberAt(bytes: Uint8Array, position: number): number {
-  return splitLines(bytes.subarray(0, position)).length;
-}
-
 /**
  * Converts CRLF and CR line endings to LF, and removes trailing whitespace and
  * the byte order marks that concatenating files leaves at the start of lines.
  */
 export function normalizeLines(text: string): string {
-  return text.split(/\r\n|[\n\r]/).map((line) => {
+  return text.split(LINE_END).map((line) => {
     const hasBom = line.startsWith("\ufeff");
     return (hasBom ? line.slice(1) : line).trimEnd();
   }).join("\n");

@@ -2,6 +2,9 @@
  * A lenient CSV parser for the policy and token files, which people edit by
  * hand or in spreadsheets. It accepts quoted fields, trailing empty columns,
  * and semicolons or tabs as delimiters.
+ *
+ * Each line chooses its own delimiter, and a malformed line does not affect the next.
+ * `csv-parse` does neither, so it could replace only `splitQuotedFields`.
  */
 
 /** A line that is neither empty nor a comment. */

@@ -5,7 +5,7 @@ import { parseKeyStore } from "../../certs/key_store.ts";
 import { formatCertificates } from "../../certs/pem.ts";
 import { type Endpoint, parseEndpoint } from "../../core/address.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
-import { readBytes } from "../os/files.ts";
+import { readBytes, readText } from "../os/files.ts";
 import { type ServerVerification, TlsClient } from "../transport/tls_client.ts";
 import { findJaasOption, parseProperties } from "./properties.ts";
 import { type Login, MECHANISMS } from "./sasl.ts";
@@ -40,8 +40,9 @@ type Properties = ReadonlyMap<string, string>;
 /** Returns the settings for the options of `connectKafka`. */
 export function readConfig(options: Options): ClientConfig {
   const { propertiesFile: path, addrs } = options;
-  const bytes = path === undefined ? Buffer.of() : read(path, "properties");
-  const properties = parseProperties(bytes);
+  const file = { noun: "properties file", kind: "kafka_source" } as const;
+  const text = path === undefined ? "" : readText(path, file, BYTES_MAX);
+  const properties = parseProperties(text);
   const protocol = get(properties, "security.protocol") ?? "PLAINTEXT";
   if (!/^(SASL_)?(PLAINTEXT|SSL)$/i.test(protocol)) {
     fail("security.protocol must be [SASL_]PLAINTEXT or [SASL_]SSL");

@@ -1,5 +1,4 @@
 /** Parses Kafka's client properties: Java's `.properties` syntax, and JAAS options. */
-import { isUtf8 } from "node:buffer";
 
 /** A comment, or a key and its value. A backslash at its end continues a line. */
 const ENTRY = /^(?:[#!].*|([^\s=:]+)[ \t]*[=:]?((?:\\[^]|[^\\\n])*))/gm;
@@ -12,9 +11,8 @@ const JAAS_OPTION =
   /\b(\w+)\s*=\s*(?:(["'])((?:\\.|[^\\])*?)\2|([\w.$@+/=-]+))/g;
 
 /** Returns the properties in a file, without the whitespace around their values. */
-export function parseProperties(bytes: Uint8Array): Map<string, string> {
-  const lines = new TextDecoder(detectEncoding(bytes)).decode(bytes)
-    .split(/\r\n?|\n/).map((line) => line.trim());
+export function parseProperties(content: string): Map<string, string> {
+  const lines = content.split(/\r\n?|\n/).map((line) => line.trim());
   const properties = new Map<string, string>();
   for (const [, key, text = ""] of lines.join("\n").matchAll(ENTRY)) {
     if (key === undefined) continue;
@@ -29,12 +27,6 @@ export function parseProperties(bytes: Uint8Array): Map<string, string> {
 export function findJaasOption(jaas: string, name: string): string | undefined {
   const option = jaas.matchAll(JAAS_OPTION).find(([, key]) => key === name);
   return option && unescape(option[3] ?? option[4]!);
-}
-
-function detectEncoding(bytes: Uint8Array): string {
-  if (bytes[0] === 0xff || bytes[1] === 0) return "utf-16le";
-  if (bytes[0] === 0xfe || bytes[0] === 0) return "utf-16be";
-  return isUtf8(bytes) ? "utf-8" : "latin1";
 }
 
 function unescape(text: string): string {

@@ -58,10 +58,8 @@ export function readText(
   const { noun, kind } = description;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot read the ${noun} ${path}: ${decoded.problem}; ${
-      decoded.remedy(path)
-    }`,
-    { details: { path, kind } },
+    `Cannot read the ${noun} ${path}: ${decoded.problem}`,
+    { details: { path, kind, line: decoded.line } },
   );
 }
 

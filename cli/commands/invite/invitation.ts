@@ -16,7 +16,7 @@ import { parseEndpoint } from "../../../core/address.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { parseObject } from "../../../core/text/json.ts";
 import { BUNDLE_FILES } from "../../../net/auth/security_files.ts";
-import { readBytes } from "../../../net/os/files.ts";
+import { readText } from "../../../net/os/files.ts";
 
 const VERSION = 1;
 const LABEL = "PROGLOG INVITATION";
@@ -84,12 +84,10 @@ export function encodeInvitation(invitation: Invitation): string {
   ].join("\n");
 }
 
-/** Reads an invitation file. Throws the errors of `readBytes` and `decodeInvitation`. */
+/** Reads an invitation file. Throws the errors of `readText` and `decodeInvitation`. */
 export function readInvitation(path: string): Invitation {
   const description = { noun: "invitation", kind: "input_file" } as const;
-  const bytes = readBytes(path, description, FILE_BYTES_MAX);
-  // The block is ASCII, so dropping zero bytes also decodes UTF-16.
-  const text = Buffer.from(bytes).toString("latin1").replaceAll("\0", "");
+  const text = readText(path, description, FILE_BYTES_MAX);
   return decodeInvitation({ path, text });
 }
 

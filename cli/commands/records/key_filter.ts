@@ -8,7 +8,7 @@ import type {
 } from "../../schemas/types.ts";
 import { encodeKey } from "../../schemas/keys.ts";
 import { printNotice } from "../../terminal/output.ts";
-import { parseExactJson } from "./record_json.ts";
+import { parseKeepingDigits } from "./record_json.ts";
 
 /** Maximum number of schemas for which the form of the key is cached. */
 const FORMS_MAX = 1_000;
@@ -113,7 +113,7 @@ async function normalize(
 /** Returns JSON without white space and with sorted fields, or undefined if it is invalid. */
 function toCanonicalJson(text: string): string | undefined {
   try {
-    return JSON.stringify(parseExactJson(text), sortFields);
+    return JSON.stringify(parseKeepingDigits(text), sortFields);
   } catch (error) {
     if (error instanceof SyntaxError || error instanceof RangeError) {
       return undefined;

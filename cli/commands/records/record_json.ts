@@ -9,10 +9,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { JOB_ID_BYTES_MAX, PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
 import { JOB_ID_HEADER } from "../../../core/log/record/job_headers.ts";
 import { type NewRecord } from "../../../core/log/record/record.ts";
-import {
-  encodeLatin1,
-  type Fields,
-} from "../../../core/log/record/record_forms.ts";
+import { type Fields } from "../../../core/log/record/record_forms.ts";
 import { toNewRecord } from "../../../core/log/record/record_input.ts";
 import { quoteName } from "../../../core/names.ts";
 import { type InputRecord, splitSchemaFields } from "./input_schemas.ts";
@@ -325,11 +322,13 @@ export const DEEP_NESTING_MESSAGE =
  * `RangeError` if the nesting exceeds the stack.
  */
 export function parseRecordJson(text: string): unknown {
-  return /"(json|data)"/.test(text) ? parseExactJson(text) : JSON.parse(text);
+  return /"(json|data)"/.test(text)
+    ? parseKeepingDigits(text)
+    : JSON.parse(text);
 }
 
 /** Parses JSON, and keeps the digits of each number that is not a safe integer. */
-export function parseExactJson(text: string): unknown {
+export function parseKeepingDigits(text: string): unknown {
   const { rawJSON } = JSON as JSON & { rawJSON(text: string): unknown };
   return JSON.parse(
     text,
@@ -348,7 +347,7 @@ export function readIdField(
 ): string | undefined {
   if (isBlank(json)) return undefined;
   const source = { line, isIndented: false };
-  const value = parseFields(json, source, parseExactJson)[name];
+  const value = parseFields(json, source, parseKeepingDigits)[name];
   // An integer keeps its digits, because rounding would merge 64-bit IDs.
   const id = typeof value === "string"
     ? value
@@ -404,11 +403,11 @@ const KCAT_LINE = /^\{"topic":"[^"]*","partition":\d+,"offset":/;
 function parseBinaryKcatLine(text: string): unknown {
   return JSON.parse(text, (name, value: unknown) => {
     if (typeof value !== "string") return value;
-    const bytes = encodeLatin1(value);
+    const bytes = Buffer.from(value, "latin1");
     // The values of headers are at the odd positions of their list.
     const isData = name === "key" || name === "payload" ||
       Number(name) % 2 === 1;
-    return isData && value !== "" ? bytes : Buffer.from(bytes).toString();
+    return isData && value !== "" ? bytes : bytes.toString();
   });
 }
 

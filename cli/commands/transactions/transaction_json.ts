@@ -34,10 +34,11 @@ export const SIZE_REMEDY = "split it into smaller transactions";
 const ELEMENTS_MAX = ATOMIC_WRITE_BYTES_MAX / 2;
 
 /** The other spellings of the fields of a job. The client calls a JSON value "data". */
-const NEW_JOB_FIELDS = new Map([["delay_ms", "delayMs"], ["due_ms", "dueMs"], [
-  "data",
-  "json",
-]]);
+const NEW_JOB_FIELDS = new Map([
+  ["delay_ms", "delayMs"],
+  ["due_ms", "dueMs"],
+  ["data", "json"],
+]);
 
 /** Parses one transaction. Throws `invalid_argument` or `too_large`. */
 export function parseTransaction(
@@ -110,9 +111,7 @@ function parseJson(input: Uint8Array): unknown {
     throw countError(ELEMENTS_MAX, "JSON elements");
   }
   const decoded = readUtf8(input);
-  if (!decoded.ok) {
-    throw inputError(`${decoded.problem}; ${decoded.remedy("FILE")}`);
-  }
+  if (!decoded.ok) throw inputError(decoded.problem);
   const text = normalizeLines(decoded.text);
   if (text.trim() === "") throw inputError("the input is empty");
   let value: unknown;

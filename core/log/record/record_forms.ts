@@ -3,7 +3,6 @@
  * to the fields of the client's form, and refuses a field that would have no effect.
  * record_input.ts validates the result.
  */
-import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import { ProglogError } from "../../errors.ts";
 import { quoteName } from "../../names.ts";
 import {
@@ -309,14 +308,6 @@ function decodeBase64(value: unknown, name: string): Uint8Array {
       expected: "base64",
     });
   }
-}
-
-/** Returns the bytes of a string that has one character for each byte. */
-export function encodeLatin1(text: string): Uint8Array {
-  if (text === "") return EMPTY_BYTES;
-  const bytes = new Uint8Array(text.length);
-  for (let n = 0; n < text.length; n++) bytes[n] = text.charCodeAt(n);
-  return bytes;
 }
 
 /** Reports whether a field is neither undefined nor null. */

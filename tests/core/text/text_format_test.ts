@@ -1,6 +1,7 @@
 /** Tests the detection of file formats and text encodings. */
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { gzipSync } from "node:zlib";
 import {
   byteOrderMarkLength,
@@ -49,34 +50,17 @@ Deno.test("readUtf8() reads text with and without a byte order mark", () => {
   }
 });
 
-Deno.test("readUtf8() reports the line that is not UTF-8 and suggests a fix", () => {
-  const latin1 = (text: string) =>
-    Uint8Array.from(text, (char) => char.charCodeAt(0));
-  const utf16 = (text: string, first: "low" | "high") =>
-    Uint8Array.from(
-      [...text].flatMap((char) =>
-        first === "low" ? [char.charCodeAt(0), 0] : [0, char.charCodeAt(0)]
-      ),
-    );
-  const western = "iconv -f WINDOWS-1252 -t UTF-8 f";
-  const rows: [Uint8Array, RegExp, string][] = [
-    [latin1("a\r\nM\xfcller\n"), /^line 2 is not UTF-8 but prob/, western],
-    [latin1("a\rb\rJos\xe9"), /^line 3 is not UTF-8 but prob/, western],
-    [
-      latin1("\xcf\xf0\xe8\xe2\xe5\xf2"),
-      /^line 1 is not UTF-8$/,
-      "save it as UTF-8",
-    ],
-    [utf16("a: 1\n", "low"), /UTF-16LE/, "iconv -f UTF-16LE -t UTF-8 f"],
-    [utf16("a: 1\n", "high"), /UTF-16BE/, "iconv -f UTF-16BE -t UTF-8 f"],
-    [gzipSync("a"), /^its format is gzip/, "zcat f"],
-    [utf8.encode("a\nb\0"), /^line 2 has a zero byte/, "remove it"],
+Deno.test("readUtf8() reports the first line that is not UTF-8 text", () => {
+  const rows: [string, Uint8Array, number][] = [
+    ["Windows-1252", Buffer.from("a\r\nM\xfcller\n", "latin1"), 2],
+    ["Windows-1252 with CR", Buffer.from("a\rb\rJos\xe9", "latin1"), 3],
+    ["UTF-16", Buffer.from("\ufeffa: 1\n", "utf16le"), 1],
+    ["UTF-16 without a mark", Buffer.from("a: 1\n", "utf16le").swap16(), 1],
+    ["gzip", gzipSync("a"), 1],
+    ["a zero byte", utf8.encode("a\nb\0"), 2],
   ];
-  for (const [bytes, problem, remedy] of rows) {
-    const result = readUtf8(bytes);
-    assert.ok(!result.ok, String(problem));
-    assert.match(result.problem, problem);
-    assert.ok(result.remedy("f").includes(remedy), result.remedy("f"));
+  for (const [name, bytes, line] of rows) {
+    assert.partialDeepStrictEqual(readUtf8(bytes), { ok: false, line }, name);
   }
 });
 

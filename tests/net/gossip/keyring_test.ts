@@ -144,7 +144,7 @@ Deno.test("openKeyring() accepts common variations of the key file and rejects m
       return [unit & 0xff, unit >> 8];
     });
     await Deno.writeFile(keyFile, Uint8Array.from(utf16));
-    assert.throws(open, /gossip\.key: its format is UTF-16, not .*iconv/);
+    assert.throws(open, (error) => error.details.line === 1);
   } finally {
     await Deno.remove(directory, { recursive: true });
   }

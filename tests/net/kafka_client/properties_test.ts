@@ -32,7 +32,7 @@ Deno.test("parseProperties() reads Java's syntax", () => {
     e=\u00e4\t\:\\
     f
     a==5`;
-  assert.deepEqual(Object.fromEntries(parseProperties(Buffer.from(text))), {
+  assert.deepEqual(Object.fromEntries(parseProperties(text)), {
     a: "=5",
     b: "2",
     c: "3 = 4",
@@ -43,7 +43,6 @@ Deno.test("parseProperties() reads Java's syntax", () => {
 });
 
 Deno.test("readConfig() reads a file however it was saved", () => {
-  const utf16 = (text: string) => Buffer.from(text, "utf16le");
   for (
     const content of [
       JAVA,
@@ -51,10 +50,6 @@ Deno.test("readConfig() reads a file however it was saved", () => {
       JAVA.replaceAll("\n", " \t\r\n"),
       JAVA.replaceAll("\n", "\r"),
       JAVA.replaceAll('"', "'"),
-      Buffer.from(JAVA, "latin1"),
-      utf16(JAVA),
-      utf16(`\ufeff${JAVA}`),
-      utf16(`\ufeff${JAVA}`).swap16(),
       `${JAVA}group.id=\${env:GROUP}\nssl.truststore.location=/missing`,
       `${SERVERS}security.protocol=sasl_plaintext\nsasl.mechanisms=PLAIN\nsasl.username=zoë\nsasl.password=s3cret`,
     ]
@@ -64,6 +59,16 @@ Deno.test("readConfig() reads a file however it was saved", () => {
       user: "zoë",
       password: "s3cret",
     });
+  }
+});
+
+Deno.test("readConfig() rejects a file that is not UTF-8", () => {
+  for (const encoding of ["latin1", "utf16le"] as const) {
+    assert.throws(
+      () => read(Buffer.from(JAVA, encoding)),
+      (error) =>
+        isProglogError(error, "invalid_argument") && "line" in error.details,
+    );
   }
 });
 

@@ -108,7 +108,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [{
   name: "round_a_job_id_in_the_input",
   edits: [{
     file: "cli/commands/records/record_json.ts",
-    find: "parseFields(json, source, parseExactJson)",
+    find: "parseFields(json, source, parseKeepingDigits)",
     replace: "parseFields(json, source)",
   }],
   killers: [{

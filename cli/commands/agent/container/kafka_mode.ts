@@ -15,7 +15,7 @@ import {
   isValidHost,
   VALIDITY_DAYS_MAX,
 } from "../../../../certs/validation.ts";
-import { ProglogError } from "../../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../../core/limits.ts";
 import type { KafkaSetup } from "../../../../net/agent/agent_config.ts";
 import {
@@ -23,7 +23,7 @@ import {
   SECURITY_FILES,
 } from "../../../../net/auth/security_files.ts";
 import { parseProperties } from "../../../../net/kafka_client/properties.ts";
-import { writeAtomically } from "../../../../net/os/files.ts";
+import { readText, writeAtomically } from "../../../../net/os/files.ts";
 import { getAllVariables, getEnv } from "../../../../net/os/process.ts";
 import { getSystemCode } from "../../../../net/os/system_error.ts";
 import type { Logger } from "../../../../net/telemetry/logger.ts";
@@ -162,9 +162,11 @@ function describeOwner(path: string): string {
 }
 
 function readPropertiesFile(path: string): PropertiesFile {
+  const file = { noun: "properties file", kind: "config" } as const;
   try {
-    return { path, properties: parseProperties(readFileSync(path)) };
+    return { path, properties: parseProperties(readText(path, file)) };
   } catch (cause) {
+    if (isProglogError(cause) && "line" in cause.details) throw cause;
     const message =
       `Cannot read ${path}: mount a file there that the container's user can read`;
     throw new ProglogError("invalid_argument", message, { cause });

@@ -150,9 +150,13 @@ Deno.test("readInvitation() accepts a mailed file, and rejects a damaged one", (
     const mailed of [
       `Hello,\r\n${text.replaceAll("\n", "\r\n> ")}\r\nRegards`,
       text.replace(/\s/g, "\u00a0").replaceAll("--", "\u2014"),
-      Buffer.from(`\ufeff${text}`, "utf16le"),
+      `\ufeff${text}`,
     ]
   ) assert.deepEqual(read(mailed), invitation);
+  assert.throws(() => read(Buffer.from(`\ufeff${text}`, "utf16le")), {
+    code: "invalid_argument",
+    details: { path: site.path("file"), kind: "input_file", line: 1 },
+  });
   const edit = (fields) => encodeInvitation({ ...invitation, ...fields });
   for (
     const [damaged, message] of [

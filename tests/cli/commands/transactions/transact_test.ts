@@ -97,7 +97,7 @@ const INVALID_INPUTS: Record<
     /line 2 has a trailing comma/,
   ],
   "single quotes": ["{'appends': []}", /line 1 has a quotation mark/],
-  "UTF-16": [Uint8Array.of(0xff, 0xfe, 0x7b, 0, 0x7d, 0), /iconv -f UTF-16/],
+  "UTF-16": [Uint8Array.of(0xff, 0xfe, 0x7b, 0, 0x7d, 0), /UTF-16/],
   "a repeated list": [
     `{"appends": [${APPEND}], "appends": [${APPEND}]}`,
     /"appends" twice/,

@@ -128,7 +128,7 @@ Deno.test("a restored cluster uses only the packs of its restore point", async (
   const { clusterId } = await cluster.restore("x");
   await cluster.time.run(2_000);
   await world.stop("x");
-  // Version 0.5.0 deletes the packs that no restore point names.
+  // The owner of the old prefix may delete the packs that no restore point names.
   const later = bucket.keys(`${CLUSTER}/packs/`).filter((key) =>
     key.split("/")[2]! > manifestName
   );

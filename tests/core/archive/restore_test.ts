@@ -56,7 +56,7 @@ Deno.test("restoreFromArchive() restores logs and producers without reading a pa
 
 Deno.test("restoreFromArchive() keeps queues paused", async () => {
   await using cluster = await ArchiveWorld.create(["a"]);
-  const { featureGate } = (await cluster.leader()).replica;
+  const { replica } = await cluster.leader();
   const queues = ["early", "late"].map((name) => ({
     logId: DEFAULT_LOG_ID,
     name,
@@ -70,8 +70,8 @@ Deno.test("restoreFromArchive() keeps queues paused", async () => {
       createdBy: "",
     });
     const pause = encodePauseCommand({ kind: "pause", scope: "log", ...queue });
-    await cluster.time.settled(featureGate.execute({ section: QUEUES, bytes }));
-    await cluster.time.settled(featureGate.execute(pause));
+    await cluster.time.settled(replica.execute({ section: QUEUES, bytes }));
+    await cluster.time.settled(replica.execute(pause));
   }
   await cluster.backUp();
   cluster.destroy();

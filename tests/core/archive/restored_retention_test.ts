@@ -112,6 +112,5 @@ for (const freeCount of [0, 1, 2]) {
       "default",
     ]);
     assert.equal(readFence(sections.logs), "requested");
-    assert.equal(sections.features.level === 10, freeCount < 2);
   });
 }

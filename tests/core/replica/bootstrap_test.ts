@@ -29,7 +29,7 @@ function requestVote(world: ReplicaWorld, from: string, inTerm = TERM): void {
     term: inTerm,
     kind: "vote_request",
     cause: "transfer",
-    lastIndex: logIndex(1),
+    lastIndex: logIndex(2),
     lastTerm: term(1),
   });
 }

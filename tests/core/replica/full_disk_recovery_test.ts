@@ -12,6 +12,7 @@ import {
   executeOnLogs,
   ReplicaWorld,
   type WorldNode,
+  type WorldOptions,
 } from "./support/replica_world.ts";
 
 const THREE = ["a", "b", "c"];
@@ -35,11 +36,12 @@ const INCOMPRESSIBLE = {
 async function twoLogs(
   ids: readonly string[],
   segmentBytesMax = SEGMENT_BYTES,
+  packs: WorldOptions["packs"] = INCOMPRESSIBLE,
 ) {
   const world = await ReplicaWorld.create(ids, {
     segmentBytesMax,
     reserveBytes: 4 * segmentBytesMax,
-    packs: INCOMPRESSIBLE,
+    packs,
     raft: { uncommittedBytesMax: segmentBytesMax },
   });
   const leader = await world.leader();
@@ -198,10 +200,9 @@ Deno.test("a leader with space rejects records when a majority has full disks, a
 });
 
 Deno.test("a follower with a full disk keeps its reserved space while the others commit without it", async () => {
-  const { world, leader, busy } = await twoLogs(THREE);
+  // Packing would free the entry headers.
+  const { world, leader, busy } = await twoLogs(THREE, SEGMENT_BYTES, false);
   const [full] = world.getFollowers(leader);
-  // Otherwise packing would free the entry headers.
-  await world.time.settled(leader.replica.featureGate.pin());
   await world.converge();
   full!.disk.setFreeBytes(0);
   for (const value of VALUES.slice(0, 20)) await append(world, busy, value);
@@ -297,9 +298,8 @@ Deno.test("a follower with a full disk does not apply a limit that the others ha
 });
 
 Deno.test("a leader accepts records after the removal of its only follower, whose disk is full", async () => {
-  const { world, leader, busy } = await twoLogs(THREE.slice(0, 2));
+  const { world, leader, busy } = await twoLogs(THREE.slice(0, 2), SEGMENT_BYTES, false);
   const [full] = world.getFollowers(leader);
-  await world.time.settled(leader.replica.featureGate.pin());
   await world.converge();
   full.disk.setFreeBytes(0);
   await world.time.settled(Promise.allSettled(

@@ -106,7 +106,7 @@ Deno.test("a node whose entire log was truncated stays doubtful when it bootstra
   const replica = await world.open(id);
   await world.bootstrap(id, IDS);
   const { lastIndex, memory } = replica.status();
-  assert.deepEqual([lastIndex, memory], [1, "doubtful"]);
+  assert.deepEqual([lastIndex, memory], [2, "doubtful"]);
   await world.stopAll();
 });
 

@@ -425,6 +425,7 @@ export function getNodeStorage(
 const NO_OTHER_FAULTS = {
   workloads: ["direct", "producers", "consumers"],
   healing: "all",
+  hasUpgrade: false,
   safetyMs: 60_000,
   isolateEveryMs: Infinity,
   spareCount: 0,
@@ -461,18 +462,17 @@ const DEPARTURE_MODE = {
 } as const;
 
 /** The seed from which runs have an upgrade. Lower seeds kill other mutants. */
-export const UPGRADE_SEED_MIN = 20_000;
+const UPGRADE_SEED_MIN = 20_000;
 /** One seed in this many has an upgrade. */
-export const UPGRADE_PERIOD = 10;
+const UPGRADE_PERIOD = 10;
 
 function hasUpgrade(seed: number): boolean {
-  return seed >= UPGRADE_SEED_MIN && seed % UPGRADE_PERIOD === 0;
+  return seed >= UPGRADE_SEED_MIN && seed % UPGRADE_PERIOD === 7;
 }
 
 /** The workloads of every upgrade. */
 const UPGRADE_WORKLOADS: readonly WorkloadName[] = [
   "producers",
-  "consumers",
   "jobs",
   "schedules",
   "kafka_idempotent",
@@ -489,6 +489,7 @@ const UPGRADE_WORKLOADS: readonly WorkloadName[] = [
 function drawUpgradeMode(seed: number): Partial<NodeSimOptions> {
   const random = new SeededRandom(seed ^ 0x09ade);
   const extraWorkload = random.pick<WorkloadName>([
+    "consumers",
     "direct",
     "http_writer",
     "kafka_consumer_protocol",
@@ -499,14 +500,15 @@ function drawUpgradeMode(seed: number): Partial<NodeSimOptions> {
     ...NO_OTHER_FAULTS,
     hasUpgrade: true,
     workloads: [...UPGRADE_WORKLOADS, extraWorkload],
-    machineCount: random.pick([3, 3, 3, 4, 5]),
-    safetyMs: 11_000,
+    machineCount: random.pick([3, 3, 3, 3, 4, 5]),
+    safetyMs: 5_000,
+    hasBusyNodes: false,
     limits: [],
     fsync: { kind: "always" },
     restoreAtMs: Infinity,
     largeRecordEveryMs: Infinity,
     // Transfers let upgraded nodes lead before the raise.
-    transferEveryMs: random.pick([1_500, 4_000]),
+    transferEveryMs: random.pick([700, 2_000]),
   };
 }
 

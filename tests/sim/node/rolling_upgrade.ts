@@ -13,7 +13,7 @@ import type { Release, SimNode } from "./sim_node.ts";
 import { UpgradeChecker } from "./upgrade_checker.ts";
 
 /** The time at which the first step may begin, when the previous release has written data. */
-const BEGIN_MS = 6_000;
+const BEGIN_MS = 4_000;
 const POLL_MS = 100;
 /** Maximum duration of a step, including the recovery from its faults. */
 const STEP_MAX_MS = 20_000;
@@ -151,7 +151,7 @@ export class RollingUpgrade implements UpgradeObserver {
       node.isExitVisible = true;
       this.#stop(node);
       node.release = release;
-      this.#after(this.#random.pick([10, 500, 2_500]), () => {
+      this.#after(this.#random.pick([10, 300, 1_200]), () => {
         this.#restarting = undefined;
         this.#startUnlessRestarting(node);
       });
@@ -161,7 +161,7 @@ export class RollingUpgrade implements UpgradeObserver {
 
   #scheduleFaults(): void {
     const random = this.#random;
-    const drawDelayMs = (): number => random.below(random.pick([50, 3_000]));
+    const drawDelayMs = (): number => random.below(random.pick([50, 1_000]));
     this.#after(drawDelayMs(), () => this.#crash(random.pick(this.#nodes)));
     if (!random.chance(ISOLATION_CHANCE)) return;
     this.#after(drawDelayMs(), () => this.#isolate(random.pick(this.#nodes)));
@@ -172,7 +172,7 @@ export class RollingUpgrade implements UpgradeObserver {
     node.isExitVisible = this.#random.chance(0.7);
     this.#stop(node);
     this.#after(
-      this.#random.pick([10, 1_000, 3_000]),
+      this.#random.pick([10, 300, 2_000]),
       () => this.#startUnlessRestarting(node),
     );
   }
@@ -185,7 +185,7 @@ export class RollingUpgrade implements UpgradeObserver {
     network.split({ from: [node.name], to, ways: "both" });
     this.#isolated = node;
     this.#checker.recordContact(node, "absent");
-    this.#after(this.#random.pick([1_000, 3_000]), () => {
+    this.#after(this.#random.pick([500, 2_500]), () => {
       network.heal();
       this.#isolated = undefined;
     });

@@ -1,9 +1,8 @@
 /**
  * Tests nodes that lack live (not deleted) records, after a snapshot or after
- * version 0.2.0 dropped them.
+ * they dropped segments on their own.
  */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { offset } from "../../../../core/ids.ts";
 import type { Replica } from "../../../../core/replica/replica.ts";
 import { assertWarm } from "../../../support/cold_reads.ts";
@@ -184,7 +183,6 @@ Deno.test("a follower that catches up from a snapshot can read a kept record at 
   const { world, leader, follower } = await createFilledCluster(THREE, {
     raft: { appendEntriesMax: 1, inflightAppendsMax: 1 },
   });
-  await world.time.settled(leader.replica.featureGate.require(FEATURES.packs));
   world.isolate(follower.id);
   const busy = leader.replica.log(
     await world.time.settled(

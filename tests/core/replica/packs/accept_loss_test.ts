@@ -101,16 +101,12 @@ Deno.test("acceptLoss() makes a missing pack a range that reads report, and noth
   cluster.bucket.objects.delete(middle.key);
   const { name } = replica.manifest;
   assert.deepEqual(await acceptLoss(cluster, { dryRun: true }), ["log 30-60"]);
-  assert.deepEqual([replica.manifest.name, replica.sections.features.level], [
-    name,
-    4,
-  ]);
+  assert.equal(replica.manifest.name, name);
   const [follower] = cluster.world.getFollowers(leader);
   await assert.rejects(follower!.replica.acceptLoss({ dryRun: true }), {
     code: "not_leader",
   });
   assert.deepEqual(await acceptLoss(cluster), ["log 30-60"]);
-  assert.equal(replica.sections.features.level, 6);
   await packAll(cluster);
   await cluster.world.stop(follower!.id);
   await cluster.open(follower!.id);
@@ -132,18 +128,6 @@ Deno.test("acceptLoss() makes a missing pack a range that reads report, and noth
   await cluster.time.settled(replica.trim(offset(60), id));
   await packAll(cluster);
   assert.equal(replica.manifest.packs.size, 1);
-});
-
-Deno.test("acceptLoss() changes nothing while the feature level is pinned", async () => {
-  const { cluster, leader: { replica }, middle } = await createWithThreePacks(
-    "archive",
-    ["a"],
-  );
-  await using _ = cluster;
-  cluster.bucket.objects.delete(middle.key);
-  await cluster.time.settled(replica.featureGate.pin(5));
-  await assert.rejects(acceptLoss(cluster), { message: /pinned at level 5/ });
-  assert.ok(replica.manifest.packs.has(middle.name));
 });
 
 Deno.test("acceptLoss() does not take a pack that is unreadable or back for lost", async () => {

@@ -15,16 +15,13 @@ import {
 const ERASE_WITHIN_MS = 10_000;
 
 /** Returns a cluster with a deleted record in a pack that cannot be read. */
-async function createBlockedCluster(ids: string[], level: number) {
+async function createBlockedCluster(ids: string[]) {
   const cluster = await ArchiveWorld.create(ids, {
     eraseWithinMs: ERASE_WITHIN_MS,
   });
   const { time } = cluster;
   const { id } = await addLog(cluster, "users", 5);
   const leader = await packAll(cluster);
-  await time.settled(
-    leader.replica.featureGate.raise({ level, dryRun: false }),
-  );
   const { key } = locate(leader, 0, id);
   cluster.bucket.inject = (request) =>
     request.operation === "get" && request.key === key
@@ -50,15 +47,14 @@ async function getStatus(cluster: ArchiveWorld) {
   return (await cluster.leader()).replica.packStatus;
 }
 
-for (const level of [9, 10]) {
-  Deno.test(`a blocked erasure stays overdue while other deletions continue at level ${level}`, async () => {
-    await using cluster = await createBlockedCluster(["a", "b", "c"], level);
+  Deno.test("a blocked erasure stays overdue while other deletions continue", async () => {
+    await using cluster = await createBlockedCluster(["a", "b", "c"]);
     const { time, world } = cluster;
     const promisedMs = time.wallMs() + ERASE_WITHIN_MS;
     await deleteOthers(cluster);
     const { erasureDeadlineMs } = await getStatus(cluster);
     assert.ok(erasureDeadlineMs! <= promisedMs + 5_000);
-    for (const id of level === 10 ? cluster.ids : []) {
+    for (const id of cluster.ids) {
       await world.stop(id);
       await cluster.open(id);
     }
@@ -75,12 +71,10 @@ for (const level of [9, 10]) {
       () => replica.packStatus.erasureDeadlineMs === undefined,
       60_000,
     );
-    assert.equal(replica.sections.features.level, level);
   });
-}
 
 Deno.test("an erasure that was requested during a jump ahead becomes overdue", async () => {
-  await using cluster = await createBlockedCluster(["a"], 10);
+  await using cluster = await createBlockedCluster(["a"]);
   cluster.clockAheadMs = 400 * DAY_MS;
   await requestErasure(cluster);
   cluster.clockAheadMs = 0;

@@ -1,6 +1,5 @@
 /** Tests the throttle on appends with a producer that is faster than packing. */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { AppendThrottle } from "../../../../core/replica/proposals/append_throttle.ts";
 import { ArchiveWorld } from "../../archive/archive_world.ts";
 import {
@@ -146,25 +145,6 @@ Deno.test("IntakeController lifts the throttle if jobs keep failing after they h
   }
   await produceFor(cluster, 100);
   await assertUnthrottled(cluster);
-});
-
-Deno.test("IntakeController does not throttle while a pinned feature level prevents packing", async () => {
-  const world = await ReplicaWorld.create(["a"], {
-    segmentBytesMax: 2_000,
-    packs: { throttle: THROTTLE },
-  });
-  const { replica, disk } = await world.leader();
-  disk.capacityBytes = 300_000;
-  await world.time.settled(replica.featureGate.pin(FEATURES.packs.level - 1));
-  while (replica.packStatus.segmentBytes < 200_000) {
-    await world.time.settled(replica.propose(BATCH));
-    await world.time.run(APPEND_INTERVAL_MS);
-  }
-  const { lastError, backlogBytes, throttledMs } = replica.packStatus;
-  assert.match(`${lastError}`, /pinned/);
-  assert.ok(backlogBytes > 100_000);
-  assert.equal(throttledMs, 0);
-  await world.stopAll();
 });
 
 for (const fault of ["hangs", "stops"]) {

@@ -40,21 +40,11 @@ function flipByte({ disk }: WorldNode, path: string, at: number) {
   disk.put(path, bytes);
 }
 
-Deno.test("a cluster writes version 1 until its manifest is large and the level may rise", async () => {
+Deno.test("a cluster writes its manifest as one file until it is large", async () => {
   await using cluster = await createCluster(IDS, LIMITS);
   const leader = await runJobs(cluster, 1);
-  const { features } = leader.replica.sections;
-  assert.deepEqual([getVersion(leader), features.level], [1, 4]);
-  await cluster.time.settled(leader.replica.featureGate.pin(5));
-  await runJobs(cluster, 5);
-  assert.deepEqual([getVersion(leader), features.level, listParts(leader)], [
-    1,
-    4,
-    [],
-  ]);
-  await cluster.time.settled(leader.replica.featureGate.unpin());
-  await runJobs(cluster, 1);
-  assert.equal(features.level, 6);
+  assert.deepEqual([getVersion(leader), listParts(leader)], [1, []]);
+  await runJobs(cluster, 6);
   for (const node of cluster.world.nodes.values()) {
     assert.deepEqual([getVersion(node), listParts(node)], [
       2,

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { decodeAtomicResult } from "../../../../core/cluster/atomic_writes/commands.ts";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeRestoreCommand } from "../../../../core/cluster/restore_state.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { readWholeFile } from "../../../../core/disk/directories.ts";
@@ -30,7 +29,6 @@ async function start(ids = ["a", "b", "c"]) {
   const leader = await world.leader();
   const { replica } = leader;
   await world.time.settled(createLog(replica, "other"));
-  await world.time.settled(replica.featureGate.require(FEATURES.atomicWrites));
   await world.converge();
   return {
     world,

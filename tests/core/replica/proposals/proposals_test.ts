@@ -32,6 +32,7 @@ function makeProposals(
     fence: { failure: undefined, error: undefined },
     space: { canWriteEntries: true },
     reports: { fullError: undefined },
+    upgrade: { error: undefined, checkCommand: () => undefined },
     barriers: { wait: () => Promise.resolve() },
     loop: { wake: () => undefined },
   });

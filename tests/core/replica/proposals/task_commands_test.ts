@@ -30,14 +30,13 @@ function createLeader() {
       scheduler: time,
       watcher: { event: () => {}, failed: () => {} },
     },
-    featureGate: {
+    proposals: {
+      nextEntry: undefined,
       execute: () => {
         results.push(Promise.withResolvers());
         return results.at(-1)!.promise;
       },
-      require: () => Promise.resolve(),
     },
-    proposals: { nextEntry: undefined },
     pendingEntries,
     leadership,
   });

@@ -84,7 +84,7 @@ Deno.test("retention drops a segment with damaged records, and the node keeps ru
     retention: { bytesMax: 800, ageMaxMs: undefined },
   });
   const a = world.node("a");
-  killDamaged(world, a, 3);
+  killDamaged(world, a, 4);
   await world.open("a");
   for (let n = 1; n <= 20; n++) await world.produce(a, [`w${n}`]);
   const before = a.replica.lowestOffset;

@@ -10,10 +10,10 @@ import { flipEntry, readableOffsets } from "../support/damage.ts";
 import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";
 
 /** The index of the last data entry. Only the no-ops of restarts follow it. */
-const LAST_ENTRY = 5;
+const LAST_ENTRY = 6;
 const CONFIGURE = encodeStorageCommand({ kind: "configure", change: {} });
 
-/** Creates a single node with three records, in entries 3 to 5. */
+/** Creates a single node with three records, in entries 4 to 6. */
 async function createNode(): Promise<{ world: ReplicaWorld; a: WorldNode }> {
   const world = await ReplicaWorld.create(["a"], { segmentBytesMax: 400 });
   const a = world.node("a");
@@ -46,7 +46,7 @@ async function startDamaged(
 function isUnknownEndError(error: unknown): boolean {
   return isProglogError(error, "unavailable") &&
     outcomeOf(error) === "not_done" &&
-    /"default".*entry 5 at position/.test(error.message);
+    /"default".*entry 6 at position/.test(error.message);
 }
 
 Deno.test("offsets continue after a damaged entry that held the last records", async () => {

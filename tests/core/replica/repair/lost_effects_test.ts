@@ -5,7 +5,6 @@
 import assert from "node:assert/strict";
 import { decodeAtomicResult } from "../../../../core/cluster/atomic_writes/commands.ts";
 import { encodeCursorCommand } from "../../../../core/cluster/cursors/cursor_commands.ts";
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queues/queue_commands.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage/storage_state.ts";
 import { offset } from "../../../../core/ids.ts";
@@ -57,12 +56,6 @@ class History {
     });
     const history = new History(world);
     await history.broker.create(...LOGS);
-    await history.broker.settled(
-      history.replica.featureGate.require(FEATURES.transactions),
-    );
-    await history.broker.settled(
-      history.replica.featureGate.require(FEATURES.atomicWrites),
-    );
     // This record keeps the segments until the operator trims them.
     await world.produce(history.broker.node, ["first"]);
     history.record("default", "first");
@@ -230,9 +223,6 @@ async function writeIdleIdHistory(history: History): ReturnType<Scenario> {
     assert.equal(await producer.produce("a", value), 0);
     history.record("a", value);
   };
-  await broker.settled(
-    replica.featureGate.require(FEATURES.idleTransactionalIds),
-  );
   await producer.init();
   const firstIndex = history.lastIndex + 1;
   await send("aborted");

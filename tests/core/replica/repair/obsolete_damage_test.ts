@@ -19,7 +19,7 @@ import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";
 
 const OPTIONS = { segmentBytesMax: 400, sections: [registerSection()] };
 
-/** Creates a cluster in which entries 3, 5, 7 and so on are commands. */
+/** Creates a cluster in which entries 4, 6, 8 and so on are commands. */
 async function createCluster(): Promise<ReplicaWorld> {
   const world = await ReplicaWorld.create(["a", "b", "c"], OPTIONS);
   const leader = await world.leader();
@@ -46,13 +46,13 @@ Deno.test("a node adopts a peer's base snapshot if its damaged entries are obsol
   assert(follower && other);
   world.kill(follower.id);
   world.isolate(follower.id);
-  flipEntry(follower.disk, 7);
+  flipEntry(follower.disk, 8);
   if (follower.disk.exists("/data/default/checkpoint")) {
     follower.disk.remove("/data/default/checkpoint");
   }
   await world.time.settled(leader.replica.trim(offset(10)));
   await world.time.until(() =>
-    [leader, other].every(({ replica }) => replica.status().firstIndex > 7)
+    [leader, other].every(({ replica }) => replica.status().firstIndex > 8)
   );
   await world.open(follower.id);
   assert.equal(commandCount(follower), 2);
@@ -72,15 +72,15 @@ Deno.test("a node adopts a peer's base snapshot if its damaged entries are obsol
   await world.stopAll();
 });
 
-Deno.test("a node keeps damaged live entries even if an older version dropped them on a peer", async () => {
+Deno.test("a node keeps damaged live entries even if a peer has dropped them on its own", async () => {
   const world = await createCluster();
   const leader = await world.leader();
   const [trimmed, other] = world.getFollowers(leader);
   assert(trimmed && other);
   world.isolate(other.id);
-  flipEntry(leader.disk, 8);
+  flipEntry(leader.disk, 9);
   await world.dropOldSegments(trimmed.id);
-  assert(trimmed.replica.status().firstIndex > 8);
+  assert(trimmed.replica.status().firstIndex > 9);
 
   assert.equal(readableOffsets(leader.replica).lost.length, 1);
   await world.time.run(3_000);

@@ -22,7 +22,7 @@ import {
 
 const OPTIONS = { segmentBytesMax: 400, sections: [registerSection()] };
 
-/** Creates a cluster in which entries 3, 5, 7 and so on are commands. */
+/** Creates a cluster in which entries 4, 6, 8 and so on are commands. */
 async function createCluster(
   ids: readonly string[],
   more: ConstructorParameters<typeof ReplicaWorld>[0] = {},
@@ -54,7 +54,7 @@ async function startDamaged(
   node: WorldNode,
 ): Promise<void> {
   world.kill(node.id);
-  flipEntry(node.disk, 7);
+  flipEntry(node.disk, 8);
   if (node.disk.exists("/data/default/checkpoint")) {
     node.disk.remove("/data/default/checkpoint");
   }
@@ -136,7 +136,7 @@ Deno.test("a follower applies all commands even if it finds more damage during t
   assert(follower);
   world.isolate(follower.id);
   await startDamaged(world, follower);
-  flipEntry(follower.disk, 11);
+  flipEntry(follower.disk, 12);
   world.heal();
   await world.time.until(() => follower.replica.stats.atRisk === "");
   assert.equal(commandCount(follower), 12);
@@ -146,7 +146,7 @@ Deno.test("a follower applies all commands even if it finds more damage during t
 Deno.test("dropping a damaged command removes its effect without a restart", async () => {
   const world = await createCluster(["a"]);
   const a = world.node("a");
-  flipEntry(a.disk, 7);
+  flipEntry(a.disk, 8);
   assert.equal(commandCount(a), 12);
   await world.time.settled(a.replica.trim(offset(8)));
   await world.time.until(() => commandCount(a) === 11);

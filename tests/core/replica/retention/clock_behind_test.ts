@@ -36,7 +36,6 @@ async function createCluster(ids: string[]) {
   for (const id of ids) await world.bootstrap(id, ids);
   const { replica } = await world.leader();
   await time.run(500);
-  await time.settled(replica.featureGate.raise({ level: 15, dryRun: false }));
   const logId = await time.settled(
     createLog(replica, "orders", { retentionMs: RETENTION_MS }),
   );

@@ -1,5 +1,8 @@
 /** Tests that a pending clock jump survives restarts, elections and new members. */
 import assert from "node:assert/strict";
+import { crc32 } from "../../../../core/bytes/crc32.ts";
+import { encode, struct, u32 } from "../../../../core/bytes/layout.ts";
+import { CLOCK_STATE, createClockState } from "../../../../core/cluster/trusted_time.ts";
 import { readWholeFile } from "../../../../core/disk/directories.ts";
 import { DAY_MS, HOUR_MS, MINUTE_MS } from "../../../../core/timing/time.ts";
 import {
@@ -9,11 +12,12 @@ import {
   ReplicaWorld,
 } from "../support/replica_world.ts";
 
+const CLOCK_PATH = "/data/default/clock";
 const JUMP_MS = 40 * DAY_MS;
 const RETENTION_CHECK_MS = 5_100;
 
 /** Returns a cluster with one record that has a retention of 30 days. */
-async function createCluster(ids: string[], level: number) {
+async function createCluster(ids: string[]) {
   const world = new ReplicaWorld();
   const { time } = world;
   /** The error of each node's wall clock. */
@@ -31,7 +35,6 @@ async function createCluster(ids: string[], level: number) {
   const leader = async () => (await world.leader()).replica;
   const first = await leader();
   await time.run(500);
-  await time.settled(first.featureGate.raise({ level, dryRun: false }));
   const logId = await time.settled(
     createLog(first, "orders", { retentionMs: 30 * DAY_MS }),
   );
@@ -70,9 +73,8 @@ async function createCluster(ids: string[], level: number) {
   };
 }
 
-for (const level of [9, 10]) {
-  Deno.test(`ExpiryClock keeps a jump pending across restarts, for one day in total, at level ${level}`, async () => {
-    await using cluster = await createCluster(["a"], level);
+  Deno.test("ExpiryClock keeps a jump pending across restarts, for one day in total", async () => {
+    await using cluster = await createCluster(["a"]);
     cluster.aheadMs.a = JUMP_MS;
     for (const hours of [24, 15, 6]) {
       await cluster.append();
@@ -84,13 +86,11 @@ for (const level of [9, 10]) {
       await cluster.skip(9 * HOUR_MS);
     }
     assert.equal(await cluster.countDeleted(), 1);
-    const { features, storage } = (await cluster.leader()).sections;
-    assert.equal(features.level, level);
-    assert.equal(storage.clock !== undefined, level === 10);
+    assert.equal(cluster.world.node("a").disk.exists(CLOCK_PATH), false);
   });
 
-  Deno.test(`ExpiryClock detects a clock that is wrong at startup, and its correction, at level ${level}`, async () => {
-    await using cluster = await createCluster(["a"], level);
+  Deno.test("ExpiryClock detects a clock that is wrong at startup, and its correction", async () => {
+    await using cluster = await createCluster(["a"]);
     for (const aheadMs of [JUMP_MS, JUMP_MS, 0, JUMP_MS]) {
       await cluster.world.stop("a");
       cluster.aheadMs.a = aheadMs;
@@ -102,8 +102,8 @@ for (const level of [9, 10]) {
     }
   });
 
-  Deno.test(`ExpiryClock keeps a jump pending across an election at level ${level}`, async () => {
-    await using cluster = await createCluster(["a", "b", "c"], level);
+  Deno.test("ExpiryClock keeps a jump pending across an election", async () => {
+    await using cluster = await createCluster(["a", "b", "c"]);
     const { world } = cluster;
     Object.assign(cluster.aheadMs, { a: JUMP_MS, b: JUMP_MS, c: JUMP_MS });
     await cluster.append();
@@ -111,8 +111,8 @@ for (const level of [9, 10]) {
     assert.equal(await cluster.countDeleted(), 0);
   });
 
-  Deno.test(`ExpiryClock distrusts a new leader whose clock has been wrong for days at level ${level}`, async () => {
-    await using cluster = await createCluster(["a", "b", "c"], level);
+  Deno.test("ExpiryClock distrusts a new leader whose clock has been wrong for days", async () => {
+    await using cluster = await createCluster(["a", "b", "c"]);
     const { world } = cluster;
     const [{ id }] = world.getFollowers(await world.leader());
     cluster.aheadMs[id] = JUMP_MS;
@@ -128,10 +128,9 @@ for (const level of [9, 10]) {
     await cluster.transferTo(id);
     assert.equal(await cluster.countDeleted(), 0);
   });
-}
 
 Deno.test("ExpiryClock passes a pending jump to a new member", async () => {
-  await using cluster = await createCluster(["a"], 10);
+  await using cluster = await createCluster(["a"]);
   const { time } = cluster.world;
   Object.assign(cluster.aheadMs, { a: JUMP_MS, b: JUMP_MS });
   await cluster.append();
@@ -149,21 +148,29 @@ Deno.test("ExpiryClock passes a pending jump to a new member", async () => {
   assert.equal(await cluster.countDeleted(), 0);
 });
 
-Deno.test("ExpiryClock replicates a pending jump when the level is raised", async () => {
-  await using cluster = await createCluster(["a"], 9);
-  cluster.aheadMs.a = JUMP_MS;
+Deno.test("ExpiryClock replicates the state in the file of an earlier release, once", async () => {
+  await using cluster = await createCluster(["a"]);
+  const { world } = cluster;
+  await world.stop("a");
+  // Without the file, the idle time would look like a jump.
+  await cluster.skip(2 * DAY_MS);
+  const state = createClockState(world.time.wallMs() + 2 * DAY_MS);
+  const crc = crc32(encode(CLOCK_STATE, state));
+  const file = encode(struct({ state: CLOCK_STATE, crc: u32 }), { state, crc })
+    .slice();
+  world.node("a").disk.put(CLOCK_PATH, file);
+  const { expiryClock, sections } = await cluster.open("a");
   await cluster.append();
-  const { featureGate } = await cluster.leader();
-  await cluster.world.time.settled(featureGate.raise({ dryRun: false }));
-  await cluster.append();
-  await cluster.world.stop("a");
-  cluster.world.node("a").disk.remove("/data/default/clock");
-  await cluster.open("a");
-  assert.equal(await cluster.countDeleted(), 0);
+  assert.notEqual(sections.storage.clock, undefined);
+  assert.equal(expiryClock.pendingJump, undefined);
+  await cluster.skip(2 * DAY_MS);
+  await cluster.restart();
+  assert.equal((await cluster.leader()).expiryClock.pendingJump, undefined);
+  assert.deepEqual(readWholeFile(world.node("a").disk, CLOCK_PATH), file);
 });
 
 Deno.test("ExpiryClock does not mistake an idle month for a jump", async () => {
-  await using cluster = await createCluster(["a"], 10);
+  await using cluster = await createCluster(["a"]);
   await cluster.skip(30 * DAY_MS - MINUTE_MS);
   await cluster.restart();
   assert.equal(await cluster.countDeleted(), 0);
@@ -173,7 +180,7 @@ Deno.test("ExpiryClock does not mistake an idle month for a jump", async () => {
 });
 
 Deno.test("a stream expires although one append was stamped in the future", async () => {
-  await using cluster = await createCluster(["a"], 10);
+  await using cluster = await createCluster(["a"]);
   const replica = await cluster.leader();
   const labels = new Map([["stream.ttl", "3600"]]);
   const id = await cluster.world.time.settled(
@@ -189,28 +196,30 @@ Deno.test("a stream expires although one append was stamped in the future", asyn
   assert.equal(replica.sections.logs.findId("stream"), undefined);
 });
 
-for (const name of ["clock", "first_deletion"]) {
-  Deno.test(`a node replaces an unreadable file "${name}"`, async () => {
-    await using cluster = await createCluster(["a"], 9);
-    const { world } = cluster;
-    await cluster.skip(31 * DAY_MS);
-    await world.stop("a");
-    const { disk } = world.node("a");
-    const path = `/data/default/${name}`;
-    disk.breakSector(path, 0);
-    await cluster.open("a");
-    await cluster.skip(HOUR_MS);
-    await cluster.append();
-    assert.ok(readWholeFile(disk, path)!.some((byte) => byte !== 0));
-  });
-}
+Deno.test('a node replaces an unreadable file "first_deletion"', async () => {
+  await using cluster = await createCluster(["a"]);
+  const { world } = cluster;
+  await cluster.skip(31 * DAY_MS);
+  await world.stop("a");
+  const { disk } = world.node("a");
+  const path = "/data/default/first_deletion";
+  disk.breakSector(path, 0);
+  await cluster.open("a");
+  await cluster.skip(HOUR_MS);
+  await cluster.append();
+  assert.ok(readWholeFile(disk, path)!.some((byte) => byte !== 0));
+});
 
-Deno.test("ExpiryClock treats the idle time before an election as a jump below level 10", async () => {
-  await using cluster = await createCluster(["a"], 9);
+Deno.test("ExpiryClock treats the downtime of a cluster without a saved state as a jump", async () => {
+  await using cluster = await createCluster(["a"]);
+  await cluster.world.stop("a");
+  const { disk } = cluster.world.node("a");
+  disk.put(CLOCK_PATH, new Uint8Array(16).fill(1));
+  disk.breakSector(CLOCK_PATH, 0);
   await cluster.skip(2 * DAY_MS);
-  await cluster.restart();
-  const { expiryClock } = await cluster.leader();
+  const { expiryClock } = await cluster.open("a");
   assert.equal(Math.round(expiryClock.pendingJump!.sizeMs / DAY_MS), 2);
+  await cluster.skip(0);
   await cluster.skip(DAY_MS);
   assert.equal(expiryClock.pendingJump, undefined);
 });

@@ -407,7 +407,7 @@ Deno.test("retention proposes no trim for any partition after a change of its to
   const world = await ReplicaWorld.create(["a", "b", "c"]);
   const { replica } = await world.leader();
   const configs = new Map();
-  await world.time.settled(replica.featureGate.execute(encodeTopicCommand({
+  await world.time.settled(replica.execute(encodeTopicCommand({
     kind: "create",
     name: "x",
     createdBy: "",

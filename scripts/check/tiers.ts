@@ -70,7 +70,7 @@ const SLOW_UNIT_TESTS: readonly string[] = [
   "tests/cli/commands/storage/storage_test.ts",
   "tests/core/archive/{inspection,ownership_evidence}_test.ts",
   "tests/core/replica/packs/{failed_job,intake_controller,replacement}_test.ts",
-  "tests/sim/node/{abandoned_request,broken_node,membership,stale_access}_test.ts",
+  "tests/sim/node/{abandoned_request,broken_node,membership,rolling_upgrade,stale_access}_test.ts",
   // Further seeds of the simulators.
   "tests/sim/{groups,groups/consumer_protocol,raft}/simulation_test.ts",
   "tests/sim/node/kafka_retries_test.ts",

@@ -29,7 +29,7 @@ const REPORT_TTL_ELECTION_TIMEOUTS = 2;
 
 /** A follower's last report and the monotonic time at which it arrived. */
 interface ReceivedReport {
-  /** The report, or undefined if the sender's version sends none. */
+  /** The report, or undefined if the message had none. */
   readonly report: StorageReport | undefined;
   readonly receivedAtMs: number;
 }

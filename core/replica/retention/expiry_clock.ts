@@ -36,6 +36,10 @@ import type { ReplicaOptions } from "../types.ts";
 export const CLOCK_SAVE_INTERVAL_MS = 10 * MINUTE_MS;
 /** The pause after a failure to save the state. */
 const RETRY_DELAY_MS = 1_000;
+/**
+ * The layout of the file "clock", in which earlier releases saved each node's state. It
+ * is only read, until the first state is replicated. The CRC-32 covers the state.
+ */
 const FILE = struct({ state: CLOCK_STATE, crc: u32 });
 
 /** The dependencies of `ExpiryClock`. */

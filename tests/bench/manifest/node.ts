@@ -2,10 +2,6 @@
 import { randomBytes } from "node:crypto";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { COMPACTION_LABELS } from "../../../core/cluster/logs/compaction_settings.ts";
-import {
-  FEATURES,
-  SUPPORTED_LEVEL,
-} from "../../../core/cluster/features/feature_levels.ts";
 import type { Disk } from "../../../core/env.ts";
 import { type LogId, offset, term } from "../../../core/ids.ts";
 import { encodeRecords } from "../../../core/log/record/record.ts";
@@ -116,13 +112,6 @@ export class BenchNode {
         getClusterId: () => SYNTHETIC_HOME,
         localBytes: bytesMax,
       },
-      featureGate: {
-        getMemberSupport: () => ({
-          supportedLevel: SUPPORTED_LEVEL,
-          isUp: true,
-        }),
-        onRaised: () => {},
-      },
       network: {
         send: (message, attachment) =>
           post({
@@ -146,7 +135,6 @@ export class BenchNode {
   async createLogs(): Promise<number> {
     const replica = this.#replica!;
     const { root, shape } = this.#settings;
-    await replica.featureGate.require(FEATURES.manifestParts);
     const address = { url: `file://${root}/archive`, endpoint: "", region: "" };
     await replica.archiveOwnership.enable(address);
     const fill = async (n: number) => {

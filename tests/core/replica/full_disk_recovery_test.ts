@@ -298,7 +298,11 @@ Deno.test("a follower with a full disk does not apply a limit that the others ha
 });
 
 Deno.test("a leader accepts records after the removal of its only follower, whose disk is full", async () => {
-  const { world, leader, busy } = await twoLogs(THREE.slice(0, 2), SEGMENT_BYTES, false);
+  const { world, leader, busy } = await twoLogs(
+    THREE.slice(0, 2),
+    SEGMENT_BYTES,
+    false,
+  );
   const [full] = world.getFollowers(leader);
   await world.converge();
   full.disk.setFreeBytes(0);

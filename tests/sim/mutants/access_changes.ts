@@ -34,8 +34,8 @@ export const ACCESS_CHANGE_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   mutant("access-restore-runs-insecure", RESTORES, {
-    file: "core/replica/feature_gate.ts",
-    find: "options.featureGate?.isInsecure?.()",
+    file: "core/replica/proposals/restore_commands.ts",
+    find: "options.isInsecure?.()",
     replace: "false",
   }),
   mutant("access-change-repeats-retry", CHANGES, {

@@ -13,7 +13,7 @@ import { CONSUMER_GROUP_MUTANTS } from "./consumer_group_mutants.ts";
 import { CONSUMER_PROTOCOL_MUTANTS } from "./consumer_protocol_mutants.ts";
 import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
 import { DELETION_MUTANTS } from "./deletion_mutants.ts";
-import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
+import { UPGRADE_MUTANTS } from "./upgrade_mutants.ts";
 import { DISK_MUTANTS } from "./disk_mutants.ts";
 import { FORECAST_MUTANTS } from "./forecast_mutants.ts";
 import { GAP_MUTANTS } from "./gap_mutants.ts";
@@ -158,7 +158,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...KAFKA_ACL_MUTANTS,
   ...KAFKA_DEFAULTS_MUTANTS,
   ...RECOVERY_FENCE_MUTANTS,
-  ...FEATURE_LEVEL_MUTANTS,
+  ...UPGRADE_MUTANTS,
   ...ACCESS_STATE_MUTANTS,
   ...SEED_MUTANTS,
   ...TRANSACTIONAL_ID_MUTANTS,

@@ -80,11 +80,6 @@ export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
       replace: "log.sizeBytes",
     },
   ),
-  killedBy(KAFKA_TEST, "pack_batches_below_the_feature_level", {
-    file: "core/replica/packs/worker/job_context.ts",
-    find: "log.allowsBatches",
-    replace: "true",
-  }),
   killedBy(PACK_TEST, "pack_trimmed_records_in_a_batch", {
     file: "core/pack/run.ts",
     find: "(count === run.count) return { ...run",

@@ -52,11 +52,6 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
     "    if (entry) extendByRange(entry, part);\n",
     "",
   ]),
-  mutant("manifest_has_parts_below_their_feature_level", PARTS, [
-    `${PACKS}/pack_job_runner.ts`,
-    "if (isLarge) await commands.require(FEATURES.manifestParts);",
-    "",
-  ]),
   mutant("first_archived_manifest_omits_its_old_parts", PARTS, [
     `${PACKS}/pack_job_runner.ts`,
     "hasOldParts && oldKeys.has(key)",
@@ -126,11 +121,6 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
     `${PACK}/salvage.ts`,
     `isProglogError(error, "corrupt")`,
     "isProglogError(error)",
-  ]),
-  mutant("loss_is_recorded_below_its_feature_level", LOSS, [
-    `${PACKS}/loss_acceptance.ts`,
-    "await this.#parts.commands.require(FEATURES.lostPacks);",
-    "",
   ]),
   mutant("node_installs_the_loss_of_records_that_it_can_read", LOSS, [
     `${PACK}/coverage.ts`,

@@ -60,7 +60,7 @@ export const RECOVERY_FENCE_MUTANTS: readonly Mutant[] = [
     "tests/core/node/recovery_fence_test.ts",
     {
       file: "core/replica/archive/ownership.ts",
-      find: "await proposeFence(featureGate);",
+      find: "await proposeFence(proposals);",
       replace: "",
     },
   ),

@@ -297,8 +297,8 @@ const NODE_MUTANTS: readonly Mutant[] = [
   }, "tests/net/agent/cluster/bootstrap_rules_test.ts"),
   mutant("initial_voters_wait_for_the_id_of_a_dead_founder", {
     file: "net/agent/cluster/cluster_bootstrap.ts",
-    find: "replica.bootstrap(members, level, createdMs)",
-    replace: "replica.bootstrap(members, level)",
+    find: "replica.bootstrap(members, createdMs)",
+    replace: "replica.bootstrap(members)",
   }, {
     kind: "test",
     file: "tests/sim/node/membership_test.ts",

@@ -13,14 +13,11 @@ const JOB_MEMORY_BYTES = [8_000, 30_000, 1e9];
 
 /** Returns a view of a group that passes each of its writes to `commit`. */
 export function interceptWrites(group, commit) {
-  const { featureGate, atomicWriter } = group;
+  const { atomicWriter } = group;
   return {
     ...group,
     isLeader: true,
     execute: (...args) => commit(() => group.execute(...args)),
-    featureGate: {
-      require: (feature) => commit(() => featureGate.require(feature)),
-    },
     atomicWriter: {
       execute: (...args) =>
         commit(() => atomicWriter.execute(...args), "atomic"),

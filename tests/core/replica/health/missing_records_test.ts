@@ -53,11 +53,10 @@ Deno.test("a follower reports the records that it lacks as unavailable, and fetc
   await world.dropOldSegments(follower.id);
   await world.time.run(1_000);
   const { log, fromOffset, endOffset } = follower.replica.stats.gap!;
-  assert.deepEqual([log, fromOffset, follower.replica.lowestOffset], [
-    "default",
-    0,
-    0,
-  ]);
+  assert.deepEqual(
+    [log, fromOffset, follower.replica.lowestOffset],
+    ["default", 0, 0],
+  );
   assert.throws(() => readAt(follower.replica, endOffset - 1), UNAVAILABLE);
   assert.equal(readAt(follower.replica, endOffset)?.baseOffset, endOffset);
   assert.throws(() => follower.replica.offsetAtTime(0), UNAVAILABLE);

@@ -47,31 +47,31 @@ async function getStatus(cluster: ArchiveWorld) {
   return (await cluster.leader()).replica.packStatus;
 }
 
-  Deno.test("a blocked erasure stays overdue while other deletions continue", async () => {
-    await using cluster = await createBlockedCluster(["a", "b", "c"]);
-    const { time, world } = cluster;
-    const promisedMs = time.wallMs() + ERASE_WITHIN_MS;
-    await deleteOthers(cluster);
-    const { erasureDeadlineMs } = await getStatus(cluster);
-    assert.ok(erasureDeadlineMs! <= promisedMs + 5_000);
-    for (const id of cluster.ids) {
-      await world.stop(id);
-      await cluster.open(id);
-    }
-    await time.run(2_000);
-    await transferTo(cluster, world.getFollowers(await cluster.leader())[0]);
-    await deleteOthers(cluster);
-    assert.equal(
-      (await getStatus(cluster)).erasureDeadlineMs,
-      erasureDeadlineMs,
-    );
-    cluster.bucket.inject = () => undefined;
-    const { replica } = await cluster.leader();
-    await time.until(
-      () => replica.packStatus.erasureDeadlineMs === undefined,
-      60_000,
-    );
-  });
+Deno.test("a blocked erasure stays overdue while other deletions continue", async () => {
+  await using cluster = await createBlockedCluster(["a", "b", "c"]);
+  const { time, world } = cluster;
+  const promisedMs = time.wallMs() + ERASE_WITHIN_MS;
+  await deleteOthers(cluster);
+  const { erasureDeadlineMs } = await getStatus(cluster);
+  assert.ok(erasureDeadlineMs! <= promisedMs + 5_000);
+  for (const id of cluster.ids) {
+    await world.stop(id);
+    await cluster.open(id);
+  }
+  await time.run(2_000);
+  await transferTo(cluster, world.getFollowers(await cluster.leader())[0]);
+  await deleteOthers(cluster);
+  assert.equal(
+    (await getStatus(cluster)).erasureDeadlineMs,
+    erasureDeadlineMs,
+  );
+  cluster.bucket.inject = () => undefined;
+  const { replica } = await cluster.leader();
+  await time.until(
+    () => replica.packStatus.erasureDeadlineMs === undefined,
+    60_000,
+  );
+});
 
 Deno.test("an erasure that was requested during a jump ahead becomes overdue", async () => {
   await using cluster = await createBlockedCluster(["a"]);
@@ -117,11 +117,10 @@ for (const fault of ["has a full disk", "has a stalled disk", "is down"]) {
     );
     const { isErasedLocally, unerasedNodes } = leader.replica.packStatus;
     repair();
-    assert.deepEqual([
-      isErasedLocally,
-      unerasedNodes,
-      holders.map((node) => node.id),
-    ], [true, [broken.id], [broken.id]]);
+    assert.deepEqual(
+      [isErasedLocally, unerasedNodes, holders.map((node) => node.id)],
+      [true, [broken.id], [broken.id]],
+    );
     broken.disk.capacityBytes = Infinity;
     if (fault === "is down") await cluster.open(broken.id);
     await time.until(

@@ -181,10 +181,10 @@ Deno.test("AppendThrottle bounds the delay after a large entry, and follows a ri
   throttle.bytesPerSecond = 1_000;
   assert.ok(throttle.admit(0));
   throttle.charge(1e9);
-  assert.deepEqual([throttle.admit(1_999), throttle.admit(2_000)], [
-    false,
-    true,
-  ]);
+  assert.deepEqual(
+    [throttle.admit(1_999), throttle.admit(2_000)],
+    [false, true],
+  );
   throttle.charge(1_000);
   assert.ok(!throttle.admit(2_010));
   throttle.bytesPerSecond = 1_000_000;

@@ -46,10 +46,10 @@ Deno.test("a cluster writes its manifest as one file until it is large", async (
   assert.deepEqual([getVersion(leader), listParts(leader)], [1, []]);
   await runJobs(cluster, 6);
   for (const node of cluster.world.nodes.values()) {
-    assert.deepEqual([getVersion(node), listParts(node)], [
-      2,
-      listParts(leader),
-    ]);
+    assert.deepEqual(
+      [getVersion(node), listParts(node)],
+      [2, listParts(leader)],
+    );
     assert.deepEqual(
       await cluster.world.readValues(node.replica),
       cluster.values,

@@ -121,11 +121,10 @@ Deno.test("AtomicWriter orders a write after queued batches and before later app
     append(replica, "stale", { expectedOffset: 2 }).catch(({ code }) => code),
     append(replica, "fresh", { expectedOffset: 3 }),
   ]));
-  assert.deepEqual([decided.offsets, stale, fresh.offset], [
-    [2, 0],
-    "conflict",
-    3,
-  ]);
+  assert.deepEqual(
+    [decided.offsets, stale, fresh.offset],
+    [[2, 0], "conflict", 3],
+  );
 });
 
 Deno.test("AtomicWriter shares two syncs among 64 writes", async () => {
@@ -180,10 +179,10 @@ Deno.test("AtomicWriter publishes an inherited write that follows an inherited p
   assert.equal(replica.sections.atomicWrites.partCount, 2);
   world.filter = () => true;
   await waitUntilPublished(world, replica);
-  assert.deepEqual(readLogs(replica), [["first", "second"], [
-    "first",
-    "second",
-  ]]);
+  assert.deepEqual(readLogs(replica), [
+    ["first", "second"],
+    ["first", "second"],
+  ]);
 });
 
 Deno.test("AtomicWriter publishes when disk space is available again", async () => {

@@ -2,7 +2,11 @@
 import assert from "node:assert/strict";
 import { crc32 } from "../../../../core/bytes/crc32.ts";
 import { encode, struct, u32 } from "../../../../core/bytes/layout.ts";
-import { CLOCK_STATE, createClockState } from "../../../../core/cluster/trusted_time.ts";
+import {
+  advanceClock,
+  CLOCK_STATE,
+  createClockState,
+} from "../../../../core/cluster/trusted_time.ts";
 import { readWholeFile } from "../../../../core/disk/directories.ts";
 import { DAY_MS, HOUR_MS, MINUTE_MS } from "../../../../core/timing/time.ts";
 import {
@@ -73,61 +77,61 @@ async function createCluster(ids: string[]) {
   };
 }
 
-  Deno.test("ExpiryClock keeps a jump pending across restarts, for one day in total", async () => {
-    await using cluster = await createCluster(["a"]);
-    cluster.aheadMs.a = JUMP_MS;
-    for (const hours of [24, 15, 6]) {
-      await cluster.append();
-      await cluster.restart();
-      assert.equal(await cluster.countDeleted(), 0);
-      const jump = (await cluster.leader()).expiryClock.pendingJump!;
-      assert.equal(Math.round(jump.sizeMs / DAY_MS), 40);
-      assert.equal(Math.round(jump.remainingMs / HOUR_MS), hours);
-      await cluster.skip(9 * HOUR_MS);
-    }
-    assert.equal(await cluster.countDeleted(), 1);
-    assert.equal(cluster.world.node("a").disk.exists(CLOCK_PATH), false);
-  });
-
-  Deno.test("ExpiryClock detects a clock that is wrong at startup, and its correction", async () => {
-    await using cluster = await createCluster(["a"]);
-    for (const aheadMs of [JUMP_MS, JUMP_MS, 0, JUMP_MS]) {
-      await cluster.world.stop("a");
-      cluster.aheadMs.a = aheadMs;
-      await cluster.open("a");
-      await cluster.append();
-      assert.equal(await cluster.countDeleted(), 0);
-      const { pendingJump } = (await cluster.leader()).expiryClock;
-      assert.equal(pendingJump !== undefined, aheadMs > 0);
-    }
-  });
-
-  Deno.test("ExpiryClock keeps a jump pending across an election", async () => {
-    await using cluster = await createCluster(["a", "b", "c"]);
-    const { world } = cluster;
-    Object.assign(cluster.aheadMs, { a: JUMP_MS, b: JUMP_MS, c: JUMP_MS });
+Deno.test("ExpiryClock keeps a jump pending across restarts, for one day in total", async () => {
+  await using cluster = await createCluster(["a"]);
+  cluster.aheadMs.a = JUMP_MS;
+  for (const hours of [24, 15, 6]) {
     await cluster.append();
-    world.kill((await world.leader()).id);
+    await cluster.restart();
     assert.equal(await cluster.countDeleted(), 0);
-  });
+    const jump = (await cluster.leader()).expiryClock.pendingJump!;
+    assert.equal(Math.round(jump.sizeMs / DAY_MS), 40);
+    assert.equal(Math.round(jump.remainingMs / HOUR_MS), hours);
+    await cluster.skip(9 * HOUR_MS);
+  }
+  assert.equal(await cluster.countDeleted(), 1);
+  assert.equal(cluster.world.node("a").disk.exists(CLOCK_PATH), false);
+});
 
-  Deno.test("ExpiryClock distrusts a new leader whose clock has been wrong for days", async () => {
-    await using cluster = await createCluster(["a", "b", "c"]);
-    const { world } = cluster;
-    const [{ id }] = world.getFollowers(await world.leader());
-    cluster.aheadMs[id] = JUMP_MS;
+Deno.test("ExpiryClock detects a clock that is wrong at startup, and its correction", async () => {
+  await using cluster = await createCluster(["a"]);
+  for (const aheadMs of [JUMP_MS, JUMP_MS, 0, JUMP_MS]) {
+    await cluster.world.stop("a");
+    cluster.aheadMs.a = aheadMs;
+    await cluster.open("a");
     await cluster.append();
-    world.isolate(id);
-    await cluster.skip(2 * DAY_MS);
-    world.heal();
-    await cluster.transferTo(id);
     assert.equal(await cluster.countDeleted(), 0);
-    await cluster.append();
-    world.kill(id);
-    await cluster.open(id);
-    await cluster.transferTo(id);
-    assert.equal(await cluster.countDeleted(), 0);
-  });
+    const { pendingJump } = (await cluster.leader()).expiryClock;
+    assert.equal(pendingJump !== undefined, aheadMs > 0);
+  }
+});
+
+Deno.test("ExpiryClock keeps a jump pending across an election", async () => {
+  await using cluster = await createCluster(["a", "b", "c"]);
+  const { world } = cluster;
+  Object.assign(cluster.aheadMs, { a: JUMP_MS, b: JUMP_MS, c: JUMP_MS });
+  await cluster.append();
+  world.kill((await world.leader()).id);
+  assert.equal(await cluster.countDeleted(), 0);
+});
+
+Deno.test("ExpiryClock distrusts a new leader whose clock has been wrong for days", async () => {
+  await using cluster = await createCluster(["a", "b", "c"]);
+  const { world } = cluster;
+  const [{ id }] = world.getFollowers(await world.leader());
+  cluster.aheadMs[id] = JUMP_MS;
+  await cluster.append();
+  world.isolate(id);
+  await cluster.skip(2 * DAY_MS);
+  world.heal();
+  await cluster.transferTo(id);
+  assert.equal(await cluster.countDeleted(), 0);
+  await cluster.append();
+  world.kill(id);
+  await cluster.open(id);
+  await cluster.transferTo(id);
+  assert.equal(await cluster.countDeleted(), 0);
+});
 
 Deno.test("ExpiryClock passes a pending jump to a new member", async () => {
   await using cluster = await createCluster(["a"]);
@@ -148,25 +152,27 @@ Deno.test("ExpiryClock passes a pending jump to a new member", async () => {
   assert.equal(await cluster.countDeleted(), 0);
 });
 
-Deno.test("ExpiryClock replicates the state in the file of an earlier release, once", async () => {
+Deno.test("ExpiryClock replicates the state in the file of an earlier release", async () => {
   await using cluster = await createCluster(["a"]);
   const { world } = cluster;
   await world.stop("a");
-  // Without the file, the idle time would look like a jump.
-  await cluster.skip(2 * DAY_MS);
-  const state = createClockState(world.time.wallMs() + 2 * DAY_MS);
+  const wallMs = world.time.wallMs();
+  const state = advanceClock(createClockState(wallMs - JUMP_MS), {
+    wallMs,
+    elapsedMs: 0,
+  });
   const crc = crc32(encode(CLOCK_STATE, state));
   const file = encode(struct({ state: CLOCK_STATE, crc: u32 }), { state, crc })
     .slice();
-  world.node("a").disk.put(CLOCK_PATH, file);
-  const { expiryClock, sections } = await cluster.open("a");
+  const { disk } = world.node("a");
+  disk.put(CLOCK_PATH, file);
+  await cluster.open("a");
   await cluster.append();
-  assert.notEqual(sections.storage.clock, undefined);
-  assert.equal(expiryClock.pendingJump, undefined);
-  await cluster.skip(2 * DAY_MS);
-  await cluster.restart();
-  assert.equal((await cluster.leader()).expiryClock.pendingJump, undefined);
-  assert.deepEqual(readWholeFile(world.node("a").disk, CLOCK_PATH), file);
+  await world.stop("a");
+  assert.deepEqual(readWholeFile(disk, CLOCK_PATH), file);
+  disk.remove(CLOCK_PATH);
+  const { expiryClock } = await cluster.open("a");
+  assert.equal(Math.round(expiryClock.pendingJump!.sizeMs / DAY_MS), 40);
 });
 
 Deno.test("ExpiryClock does not mistake an idle month for a jump", async () => {

@@ -159,9 +159,10 @@ Deno.test("the default log's own limits override the agent's", async () => {
 
 Deno.test("a log without limits uses the agent's limits", async () => {
   const agents = { bytesMax: 5 * KILOBYTE.bytes, ageMaxMs: 20_000 };
-  const { runRetention, append, end, expired } = await makeLog({}, {
-    retention: agents,
-  });
+  const { runRetention, append, end, expired } = await makeLog(
+    {},
+    { retention: agents },
+  );
   await append(10);
   assert.equal(await runRetention(), 5);
   assert.deepEqual(expired, [
@@ -265,9 +266,10 @@ Deno.test("a clock jump of two hours does not expire records with a one-hour lim
 Deno.test("a log is deleted when it is unused for its time to live, but not by a clock jump", async () => {
   let aheadMs = 0;
   const labels = new Map([["stream.ttl", "60"]]);
-  const { replica, time, append, end } = await makeLog({ labels }, {
-    aheadMs: () => aheadMs,
-  });
+  const { replica, time, append, end } = await makeLog(
+    { labels },
+    { aheadMs: () => aheadMs },
+  );
   await append();
   aheadMs = 2 * 3_600_000;
   await time.run(50_000);

@@ -114,8 +114,13 @@ export class UnreplayedRanges {
    */
   computeAbstention(): Abstention {
     const { pendingEntries } = this.#parts;
+    const lastIndexes = new Set<number>(
+      this.#ranges.map(({ lastIndex }) => lastIndex),
+    );
+    // Damage that crosses the end of a segment is one range in each segment.
     const mayHideMembershipChanges = this.#ranges.some((range) =>
-      range.lastIndex > range.firstIndex &&
+      (range.lastIndex > range.firstIndex ||
+        lastIndexes.has(range.firstIndex - 1)) &&
       !pendingEntries.configurations.some(({ index }) =>
         index > range.lastIndex
       )

@@ -165,7 +165,17 @@ Deno.test("a former leader discards damaged entries that the leader does not hav
 });
 
 Deno.test("a node whose damage hides the other voters does not give up its entries", async () => {
+  const segmentCounts = new Set<number>();
+  for (const paddingCount of [0, 1, 2]) {
+    segmentCounts.add(await hideOtherVoter(paddingCount));
+  }
+  assert.deepEqual(segmentCounts, new Set([1, 2]));
+});
+
+/** Damages the entries that add a voter, and returns the number of their segments. */
+async function hideOtherVoter(paddingCount: number): Promise<number> {
   const { world, leader: a } = await createCluster(["a"]);
+  for (let n = 0; n < paddingCount; n++) await world.produce(a, ["padding"]);
   const { lastIndex } = a.replica.status();
   await world.open("b");
   const member = bootstrapMember("b");
@@ -183,10 +193,14 @@ Deno.test("a node whose damage hides the other voters does not give up its entri
   await world.time.settled(b.replica.trim(offset(2 * VALUES.length - 1)));
   await world.time.until(() => a.replica.lowestOffset > 0);
   world.isolate("a");
-  await restartDamaged(world, a, [lastIndex + 1, lastIndex + 2]);
+  const damaged = [lastIndex + 1, lastIndex + 2];
+  const paths = locateEntries(a.disk)
+    .filter(({ index }) => damaged.includes(index)).map(({ path }) => path);
+  await restartDamaged(world, a, damaged);
   await world.time.settled(a.replica.reclaim());
   await world.time.run(3_000);
   assert.equal(a.replica.isLeader, false);
   assert.match(a.replica.stats.atRisk, /may hold membership changes/);
   await world.stopAll();
-});
+  return new Set(paths).size;
+}

@@ -55,6 +55,8 @@ Deno.test("a follower rejects a trim, but reclaims the space of the leader's tri
   for (let n = 0; n < 20; n++) await world.produce(leader, [`v${n}`]);
   const [follower] = world.getFollowers(leader);
   assert.ok(follower);
+  // The first segment has no records.
+  await world.time.settled(follower.replica.reclaim());
   await assert.rejects(follower.replica.trim(offset(13)), {
     code: "not_leader",
   });

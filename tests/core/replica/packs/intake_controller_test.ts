@@ -2,11 +2,7 @@
 import assert from "node:assert/strict";
 import { AppendThrottle } from "../../../../core/replica/proposals/append_throttle.ts";
 import { ArchiveWorld } from "../../archive/archive_world.ts";
-import {
-  createLog,
-  encodeValues,
-  ReplicaWorld,
-} from "../support/replica_world.ts";
+import { createLog, encodeValues } from "../support/replica_world.ts";
 import { createWorkerOptions, transferTo } from "./pack_world.ts";
 
 const LOCAL_BYTES = 40_000;

@@ -17,7 +17,12 @@ import {
 } from "../support/damage.ts";
 import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";
 
-const OPTIONS = { segmentBytesMax: 400, sections: [registerSection()] };
+/** Without packs, the entries stay in their segments. */
+const OPTIONS = {
+  segmentBytesMax: 400,
+  sections: [registerSection()],
+  packs: false,
+} as const;
 
 /** Creates a cluster in which entries 4, 6, 8 and so on are commands. */
 async function createCluster(): Promise<ReplicaWorld> {

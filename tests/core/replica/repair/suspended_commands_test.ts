@@ -10,7 +10,7 @@ import {
   Register,
   registerSection,
 } from "../../../support/register_section.ts";
-import { flipEntry } from "../support/damage.ts";
+import { flipEntry, locateEntries } from "../support/damage.ts";
 import {
   createLog,
   encodeValues,
@@ -20,7 +20,12 @@ import {
   type WorldNode,
 } from "../support/replica_world.ts";
 
-const OPTIONS = { segmentBytesMax: 400, sections: [registerSection()] };
+/** Without packs, the entries stay in their segments. */
+const OPTIONS = {
+  segmentBytesMax: 400,
+  sections: [registerSection()],
+  packs: false,
+} as const;
 
 /** Creates a cluster in which entries 4, 6, 8 and so on are commands. */
 async function createCluster(
@@ -105,10 +110,7 @@ Deno.test("a follower applies all commands once the damaged one is repaired", as
 });
 
 Deno.test("a follower with a damaged entry stops serving a deleted log", async () => {
-  const world = await ReplicaWorld.create(["a", "b", "c"], {
-    ...OPTIONS,
-    packs: false,
-  });
+  const world = await ReplicaWorld.create(["a", "b", "c"], OPTIONS);
   const leader = await world.leader();
   const id = await world.time.settled(createLog(leader.replica, "doomed"));
   for (let n = 1; n <= 12; n++) await execute(world, leader, n);
@@ -171,7 +173,7 @@ Deno.test("retention keeps the records of a log whose creation entry is damaged"
   }
   for (const value of values) await world.produce(a, [value]);
   world.kill("a");
-  const [path = ""] = a.disk.paths().filter((path) => /segment$/.test(path));
+  const { path } = locateEntries(a.disk).find(({ index }) => index === hidden)!;
   const intact = a.disk.contentOf(path).slice();
   flipEntry(a.disk, hidden);
   if (a.disk.exists("/data/default/checkpoint")) {

@@ -13,8 +13,7 @@ export const CLUSTER_ID = "proglog-cluster-id";
 export const FORWARDED = "proglog-forwarded";
 /**
  * The value of `FORWARDED` in a request that a node makes for the anonymous subject. The
- * receiver treats it as the request of a client, and may forward it. Version 0.8.0 takes
- * it for a forwarded request, so `ON_BEHALF_OF` and `CREDENTIAL` must also name that subject.
+ * receiver treats it as the request of a client, and may forward it.
  */
 export const ANONYMOUS_ORIGIN = "anonymous";
 /** The percent-encoded identity of the client whose request a node forwards. */

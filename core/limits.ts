@@ -181,8 +181,7 @@ export const CONSUMER_GROUP_BYTES_MAX = 32 * 1024 * 1024;
 export const TRANSACTIONAL_ID_BYTES_MAX = 255;
 /**
  * Maximum number of transactional IDs that are not compacted. Further IDs wait for
- * the compaction. Below its feature level, they evict the ID that has been idle
- * longest, and one authenticated client can use half.
+ * the compaction. It must never change, because old entries replay by it.
  */
 export const TRANSACTIONAL_ID_COUNT_MAX = 200_000;
 /** Maximum size of the compacted transactional IDs. One authenticated client can use half. */
@@ -210,8 +209,6 @@ export const GROUP_ID_BYTES_MAX = 32_767;
 export const COMMIT_METADATA_LENGTH_MAX = 4_096;
 /** Maximum number of work queues across all logs. */
 export const QUEUE_COUNT_MAX = 20_000;
-/** Maximum number of work queues below feature level 14. */
-export const LEGACY_QUEUE_COUNT_MAX = 1_000;
 /** Maximum number of concurrent workers per queue. */
 export const QUEUE_WORKERS_MAX = 1_000;
 /** Maximum number of jobs that one worker runs at a time. */
@@ -333,8 +330,6 @@ export const UNPUBLISHED_BYTES_MAX = 32 * 1024 * 1024;
 export const ATOMIC_RESULT_BYTES_MAX = 8 * 1024 * 1024;
 /** Maximum number of key conditions in an atomic write. */
 export const KEY_CONDITIONS_MAX = 100;
-/** Maximum number of idempotency keys, without the headroom. It must never change. */
-export const IDEMPOTENCY_KEY_COUNT_MAX = 100_000;
 /** The time for which an idempotency key is stored by default. */
 export const IDEMPOTENCY_TTL_DEFAULT_MS = 24 * 3_600_000;
 /** Maximum time for which a request can have its idempotency key stored. */

@@ -16,8 +16,8 @@ export const DEFAULT_LOG = "default";
  */
 export const LOG_NAME_BYTES_MAX = 254;
 /**
- * Maximum length of a cursor name, and of a log name below feature level 7. It is
- * permanent, because derived names, such as those of dead-letter logs, depend on it.
+ * Maximum length of a cursor name and of a dead-letter log's name. It is
+ * permanent, because derived names depend on it.
  */
 export const SHORT_NAME_BYTES_MAX = 200;
 /** Maximum length of any other name, in UTF-16 code units. */
@@ -45,7 +45,7 @@ export function isLogName(name: string): boolean {
     !DOTS_ONLY.test(name);
 }
 
-/** Reports whether `name` is a valid cursor name, and a log name at every feature level. */
+/** Reports whether `name` is a valid cursor name. */
 export function isShortName(name: string): boolean {
   return name.length <= SHORT_NAME_BYTES_MAX && isLogName(name);
 }

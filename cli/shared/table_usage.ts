@@ -6,7 +6,6 @@ import {
   ACCESS_TABLE,
   type EvictionBound,
   GROUP_BYTES_TABLE,
-  IDEMPOTENCY_KEY_TABLE,
   TABLE_NAMES,
   TABLE_REMEDIES,
   TRANSACTIONAL_ID_TABLE,
@@ -93,7 +92,6 @@ export function getTableRemedy(name: string | undefined): string {
     const table of [
       GROUP_BYTES_TABLE,
       TRANSACTIONAL_ID_TABLE,
-      IDEMPOTENCY_KEY_TABLE,
       ACCESS_TABLE,
     ]
   ) {

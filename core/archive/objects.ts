@@ -12,8 +12,8 @@
  * MANIFEST is a name or "none". The snapshot and each entry have a checksum.
  *
  * A receipt is written after its object, and deleted before it. A listing
- * therefore shows whether an object is missing or short. Version 0.5.0 writes no
- * receipts, and ignores them.
+ * therefore shows whether an object is missing or short. The objects of version
+ * 0.5.0 have no receipts.
  */
 import { assert } from "../assert.ts";
 import { concatInSteps, sumLengths } from "../bytes/byte_steps.ts";

@@ -1,8 +1,7 @@
 /**
  * Derives the report of a possible loss: the forced elections that no operator
  * has dismissed. Raft keeps the elections on every member. Two labels of the
- * default log add the details and the dismissal. They need no feature level,
- * which could not be raised while a member is absent.
+ * default log add the details and the dismissal.
  *
  *   details     TERM:INDEX TIME_MS NAME...    the names are percent-encoded
  *   dismissal   TERM:INDEX

@@ -15,9 +15,8 @@
  *  296     forced elections (core/raft/forced_elections_codec.ts)
  *  512  1  length of the ID voted for, 0 for none, then the ID in UTF-8
  *
- * Numbers are big-endian. The layout is permanent. Versions before 0.4.0 ignore
- * the saved commit index and write 0, so it does not need a new format version.
- * Versions before 0.6.0 treat the forced elections in the same way.
+ * Numbers are big-endian. The layout is permanent. A stored slot may have zeros in
+ * place of the saved commit index and the forced elections, which mean none.
  */
 import {
   allocateWindow,

@@ -59,7 +59,7 @@ export const TABLE_REMEDIES: Readonly<Record<TableName, string>> = {
   cursors:
     "Delete unused cursors with `proglog groups delete NAME --kind cursor`, or abandoned groups with `proglog groups delete --idle 30d`",
   queues:
-    "Delete unused queues with `proglog groups delete NAME --kind queue --topic TOPIC`. Below feature level 14, `proglog cluster feature-level raise` raises the limit",
+    "Delete unused queues with `proglog groups delete NAME --kind queue --topic TOPIC`",
   groups: "Delete abandoned groups with `proglog groups delete --idle 30d`",
   producers:
     "Raise the quota with `proglog access quotas set`, and reuse producers: each counts once per partition, for an hour after its last append",
@@ -76,13 +76,6 @@ export const GROUP_BYTES_TABLE = {
 export const TRANSACTIONAL_ID_TABLE = {
   name: "transactional_id_bytes",
   remedy: "Reuse transactional IDs, or shorten --transactional-id-expiry",
-} as const;
-
-/** The table of idempotency keys. It stores no subject names, and `--limit` does not apply. */
-export const IDEMPOTENCY_KEY_TABLE = {
-  name: "idempotency_keys",
-  remedy:
-    "Run `proglog cluster feature-level raise`: from level 14, only the disk limits the keys",
 } as const;
 
 /** The table of users, credentials and rules. It counts bytes, and `--limit` does not apply. */
@@ -134,7 +127,7 @@ export const TABLE_LIMIT_KIND = "table_limit";
 
 /**
  * The retry delay of a table limit that has the code `overloaded`. It exceeds the default
- * timeout of clients, so those of 0.7.0 and earlier also fail at once.
+ * timeout of clients, so a client fails at once instead of retrying.
  */
 export const TABLE_LIMIT_RETRY_MS = 15_000;
 

@@ -27,8 +27,7 @@
  * All other bytes are replicated unchanged.
  *
  * Compressed records name their format with a magic number: a Kafka batch
- * (compressed_batch.ts), or else zstd, which only embedding programs write. A new
- * value of byte 21 would look like damage to earlier versions.
+ * (compressed_batch.ts), or else zstd, which only embedding programs write.
  */
 import { assert, failAssertion } from "../assert.ts";
 import {

@@ -4,8 +4,7 @@
  *   kafka_addr   HOST:PORT                 the primary listener
  *   kafka.NAME   PROTOCOL://[HOST]:PORT    a listener; without HOST, that of rpc_addr
  *
- * Versions before 0.8.0 read only the first tag, so it never names a listener with
- * another protocol than theirs. A primary listener with the default name has no other tag.
+ * A primary listener with the default name has no other tag.
  */
 import { type Endpoint, formatEndpoint, parseEndpoint } from "../address.ts";
 import type { Tags } from "../swim/wire/tags.ts";

@@ -14,7 +14,7 @@
  * and 2n - 1 for -n. The search delay is added to the append time.
  *
  * The records of a run may be a Kafka batch, which its magic number identifies. The
- * top bit of the run count is then set, so that earlier versions reject the block.
+ * top bit of the run count is then set.
  */
 import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { allocateWindow } from "../bytes/bytes.ts";

@@ -118,7 +118,7 @@ export class RunSorter {
 
   *#listRuns(logId: LogId, log: LogRuns): Generator<Run> {
     const rows = this.#rows;
-    // Only entries that an earlier version carried forward are out of order.
+    // Only carried entries are out of order.
     log.rows.sort((a, b) => rows[a + BASE_OFFSET]! - rows[b + BASE_OFFSET]!);
     for (const at of log.rows) {
       yield {

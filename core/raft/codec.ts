@@ -186,7 +186,6 @@ function writeBody(writer: ByteWriter, message: Outgoing): void {
       return writeVoterReport(writer, message.report);
     case "vote_response":
       writer.u8(VOTES.indexOf(message.vote));
-      // Versions before 0.6.0 ignore these bytes.
       writer.u8(message.isDoubtExpired ? 1 : 0);
       return writeForcedElections(writer, message.forcedElections);
     case "append":
@@ -236,10 +235,7 @@ function writeBody(writer: ByteWriter, message: Outgoing): void {
   }
 }
 
-/**
- * Writes the optional flag that lets the leader defer commit notifications.
- * Version 0.1.0 ignores this trailing byte.
- */
+/** Writes the optional flag that lets the leader defer commit notifications. */
 function writeCommitPreference(
   writer: ByteWriter,
   { commitNews }: AppendAccepted | HeartbeatResponse,
@@ -268,10 +264,7 @@ const PRESSURE_BYTES = 24;
 
 const FLAG_HAS_FORCED_ELECTIONS = 64;
 const FLAG_PLACEHOLDER = 128;
-/**
- * The reports that stand in for missing ones before a list of forced elections.
- * They make versions before 0.6.0 do nothing.
- */
+/** The reports that stand in for missing ones before a list of forced elections. */
 const PLACEHOLDER_STORAGE: StorageReport = {
   space: "ok",
   hasMissingRecords: false,
@@ -288,9 +281,8 @@ const PLACEHOLDER_PACKS: PackReport = {
 };
 
 /**
- * Writes the optional storage report, which versions before 0.3.0 ignore, and
- * the forced elections and the pressure, which versions before 0.6.0 ignore,
- * and the origin and the backup flag, which versions before 0.7.0 ignore.
+ * Writes the optional storage report, with the forced elections, the pressure,
+ * the origin and the backup flag.
  */
 function writeStorageReport(
   writer: ByteWriter,
@@ -431,7 +423,7 @@ const VOTER_REPORT_TAG = 1;
 /** The encoded size of a voter report without `forcedLast`. */
 const VOTER_REPORT_BYTES_MIN = 18;
 
-/** Writes the optional voter report, which versions before 0.7.0 ignore. */
+/** Writes the optional voter report. */
 function writeVoterReport(
   writer: ByteWriter,
   report: VoterReport | undefined,

@@ -43,7 +43,7 @@ export interface VoterReport {
 /** Asks whether the receiver would vote for the sender in the next term. */
 export interface PreVoteRequest extends VoteRequestFields {
   readonly kind: "pre_vote_request";
-  /** The state of the sender. Versions before 0.7.0 omit it. */
+  /** The state of the sender. */
   readonly report?: VoterReport;
 }
 
@@ -67,7 +67,7 @@ export type Vote = "granted" | "refused" | "doubtful";
 export interface VoteResponse extends Envelope {
   readonly kind: "pre_vote_response" | "vote_response";
   readonly vote: Vote;
-  /** The state of the sender. Only a pre-vote response has it, since 0.7.0. */
+  /** The state of the sender. Only a pre-vote response has it. */
   readonly report?: VoterReport;
   /**
    * Set if the voter is doubtful, and its vote counts because the election is forced.
@@ -136,7 +136,7 @@ interface FollowerResponse extends Envelope {
   /**
    * The follower's preference for commit notifications. It is "later" if no
    * caller on the follower is waiting for a commit, so that the leader may
-   * defer commit notifications. Version 0.1.0 never sets it.
+   * defer commit notifications.
    */
   readonly commitNews?: "later";
 }

@@ -2,15 +2,11 @@
 import {
   ACCESS_TABLE,
   GROUP_BYTES_TABLE,
-  IDEMPOTENCY_KEY_TABLE,
   REPLICATED_TABLES,
   TRANSACTIONAL_ID_TABLE,
 } from "../../core/cluster/tables.ts";
 import type { TableCounts } from "../../core/cluster/subject_counts.ts";
-import {
-  ACCESS_BYTES_MAX,
-  IDEMPOTENCY_KEY_COUNT_MAX,
-} from "../../core/limits.ts";
+import { ACCESS_BYTES_MAX } from "../../core/limits.ts";
 import { mapInSteps, type Steps } from "../../core/timing/steps.ts";
 import type { TableUsage } from "../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Plain } from "../rpc/types.ts";
@@ -45,7 +41,6 @@ export function* reportTables(
       tables,
       consumerGroups,
       transactions,
-      idempotencyKeys,
       access,
     },
     limitRules,
@@ -72,16 +67,6 @@ export function* reportTables(
       name,
       port: "",
       ...yield* summarize(countIdBytes(transactions)),
-    });
-  }
-  if (idempotencyKeys.usage > 0) {
-    reports.push({
-      name: IDEMPOTENCY_KEY_TABLE.name,
-      port: "",
-      used: idempotencyKeys.usage,
-      limit: IDEMPOTENCY_KEY_COUNT_MAX,
-      holders: [],
-      omittedHolders: 0,
     });
   }
   if (access.revision > 0) {

@@ -93,8 +93,6 @@ export interface Call {
     readonly spareBytes: number;
     setCachedBytes(clear: () => void, bytes: number): void;
   } | undefined;
-  /** The initial HTTP/2 stream window of a gRPC caller. */
-  readonly peerWindowBytes?: number | undefined;
   /** A pool for the buffers of large stream responses. */
   readonly buffers?: BufferPool | undefined;
   /** Maximum number of records in one response. */

@@ -4,7 +4,7 @@
  */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { getHeadroom, getHeadroomShare } from "../../core/cluster/tables.ts";
+
 import * as KAFKA from "../../core/kafka/limits.ts";
 import * as LIMITS from "../../core/limits.ts";
 import { LOG_NAME_BYTES_MAX } from "../../core/names.ts";
@@ -169,7 +169,6 @@ function listKafkaLimits(): Row[] {
 }
 
 function listNativeTransactionLimits(): Row[] {
-  const keys = LIMITS.IDEMPOTENCY_KEY_COUNT_MAX;
   return [
     row`transaction | ${LIMITS.ATOMIC_WRITE_APPENDS_MAX} appends with ${
       size(LIMITS.ATOMIC_WRITE_BYTES_MAX)
@@ -179,9 +178,7 @@ function listNativeTransactionLimits(): Row[] {
     } after their last transaction; beyond ${
       size(LIMITS.ATOMIC_RESULT_BYTES_MAX)
     } of results, a retry of the oldest fails with an unknown outcome`,
-    row`idempotency keys | no limit but the disk; below feature level 14: ${keys}, counted once per append; ${
-      getHeadroom(keys)
-    } more for subjects that hold up to ${getHeadroomShare(keys)}; ${
+    row`idempotency keys | no limit but the disk; ${
       readConstant("net/service/**/idempotency.ts", "KEY_BYTES_MAX")
     } bytes each`,
     row`lifetime of an idempotency key | by default ${
@@ -221,7 +218,7 @@ function listKafkaTransactionLimits(): Row[] {
 
 function listQueueLimits(): Row[] {
   return [
-    row`queues | ${LIMITS.QUEUE_COUNT_MAX} (${LIMITS.LEGACY_QUEUE_COUNT_MAX} below feature level 14), each with ${LIMITS.QUEUE_WORKERS_MAX} workers that hold ${LIMITS.QUEUE_JOBS_PER_WORKER_MAX} jobs each`,
+    row`queues | ${LIMITS.QUEUE_COUNT_MAX}, each with ${LIMITS.QUEUE_WORKERS_MAX} workers that hold ${LIMITS.QUEUE_JOBS_PER_WORKER_MAX} jobs each`,
     row`lease | ${duration(LIMITS.QUEUE_LEASE_MIN_MS)} to ${
       duration(LIMITS.QUEUE_LEASE_MAX_MS)
     }`,

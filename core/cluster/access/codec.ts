@@ -143,7 +143,6 @@ export const ENTRY: Layout<AccessEntry> = union({
   }),
   certificate: variant(7, { keyId: sha256, subject: name, isRevoked: flag }),
   quota: variant(8, { subject: name, resource: name, max: decimal }),
-  // Needs the level of `FEATURES.grantsOnly`.
   setting: variant(9, { name: enumeration(["grants-only"]) }),
 });
 

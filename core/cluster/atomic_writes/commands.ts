@@ -120,11 +120,11 @@ const COMMAND = union({
     idempotencyKey: IDEMPOTENCY_KEY,
     error: remainingBytes,
   }),
-  /** Like `write`, with entries for ledgers. It requires feature level 14. */
+  /** Like `write`, with entries for ledgers. */
   ledger_write: variant(4, LEDGER_WRITE_FIELDS),
-  /** Stores the result of a request whose key is in a ledger. It requires level 14. */
+  /** Stores the result of a request whose key is in a ledger. */
   known_key: variant(5, { ...REQUEST_FIELDS, result: remainingBytes }),
-  /** Like `ledger_write`, with a change of a queue's store. It requires level 15. */
+  /** Like `ledger_write`, with a change of a queue's store. */
   store_write: variant(6, { ...LEDGER_WRITE_FIELDS, change: STORE_CHANGE }),
 });
 

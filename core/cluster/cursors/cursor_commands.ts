@@ -66,7 +66,7 @@ const COMMAND = union({
   reset: variant(3, {
     ...CURSOR_FIELDS,
     offset: varint,
-    /** The offset that the cursor must have, if any. It needs feature level 11. */
+    /** The offset that the cursor must have, if any. */
     expectedOffset: trailing(varint),
   }),
   delete: variant(4, CURSOR_FIELDS),

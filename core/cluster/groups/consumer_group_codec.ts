@@ -158,7 +158,7 @@ const GENERATION: Layout<Generation> = struct({
 const GROUP_GENERATION: Layout<GroupGeneration> = struct({
   group: struct(IDENTITY_FIELDS),
   generation: GENERATION,
-  /** Present in a patch, which needs feature level 11. */
+  /** Present in a patch. */
   removedIds: trailing(list(STRING)),
 });
 
@@ -180,7 +180,7 @@ const COMMAND = union({
     idleBeforeMs: varint,
     cursorNames: listToEnd(STRING),
   }),
-  /** Like "commit", but only for groups that are unused. It needs feature level 14. */
+  /** Like "commit", but only for groups that are unused. */
   import: variant(7, { commits: listToEnd(GROUP_COMMIT) }),
 });
 

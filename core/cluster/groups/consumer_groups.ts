@@ -250,12 +250,6 @@ export class ConsumerGroups implements TableSection, CursorObserver {
       cursor.epoch === 0;
   }
 
-  /** Reports whether an import skips all offsets of a group. */
-  isClosedToImports(groupId: string): boolean {
-    return !this.#parts.rules.importsByOffset &&
-      this.isUsed(groupId);
-  }
-
   #isCursorUsed(ref: CursorRef): boolean {
     const { committedMs = 0, epoch = 0 } = this.#parts.cursors.get(ref) ?? {};
     return committedMs !== 0 || epoch !== 0;
@@ -365,7 +359,8 @@ export class ConsumerGroups implements TableSection, CursorObserver {
     entry: CommittedEntry,
   ): CommandResult {
     const codes = commits.flatMap(({ group, offsets }) => {
-      const isClosed = this.isClosedToImports(group.id);
+      const isClosed = !this.#parts.rules.importsByOffset &&
+        this.isUsed(group.id);
       return offsets.map((offset) => {
         const cursor = { logId: offset.logId, name: group.cursorName };
         const result = isClosed || this.isOffsetUsed(group, offset.logId)

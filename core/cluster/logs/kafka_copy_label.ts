@@ -3,10 +3,10 @@
  *
  *   copy.kafka   CLUSTER_ID/TOPIC_ID OFFSET [switched] [closed] [keeps-unread]
  *
- * The format is permanent. Versions before 0.9.0 omit and ignore the optional words.
+ * The format is permanent.
  *
- * The copy stores the label every few seconds. From feature level 15, each imported entry
- * also advances its offset, which is then exact even if the copy is killed.
+ * The copy stores the label every few seconds. Each imported entry also advances its
+ * offset, which is therefore exact even if the copy is killed.
  */
 
 /** The key of the label. */

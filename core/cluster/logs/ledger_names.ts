@@ -6,10 +6,7 @@
 import type { LogId } from "../../ids.ts";
 
 const LEDGER_PREFIX = ":ledger/";
-/**
- * The prefix of stores. Version 0.8.0 backs up only one log with `LEDGER_PREFIX` for each
- * owner, but takes a log with this prefix for a plain one, which a full backup includes.
- */
+/** The prefix of stores. It is permanent. */
 const STORE_PREFIX = ":store/";
 
 /** Returns the name of the ledger of a log. */

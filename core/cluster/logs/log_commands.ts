@@ -120,7 +120,7 @@ const COMMAND = union({
   carried: variant(6, { beforeIndex: varint }),
   /**
    * Corrects the estimated size of a log by adding `deltaBytes`, which may be
-   * negative. Older versions reject the command and keep their estimate.
+   * negative.
    */
   adjust_size: variant(7, { id: LOG_ID, deltaBytes: SIGNED_VARINT }),
 });

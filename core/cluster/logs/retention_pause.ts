@@ -7,7 +7,7 @@
  *               the pause unless retention would delete records at once.
  *   confirmed   The leader has found such records. Only an operator removes the pause.
  *
- * The state is a label, so it needs no feature level. The restore of a whole cluster
+ * The state is a label. The restore of a whole cluster
  * sets one label on the default log, which the leader replaces with a label on each
  * log that needs one. The values are permanent.
  */

@@ -23,12 +23,13 @@ interface Row {
   /**
    * The permission that a change needs. "internal" marks a label of the default
    * log that only agents write. On other logs, it counts as "admin". The label
-   * limits do not apply to it, so a new such row needs a feature level.
+   * limits do not apply to it, so a new such row changes how entries
+   * replay (core/migration).
    */
   readonly permission: "produce" | "admin" | "internal";
   /**
    * The new logs that get the value unchanged. Replicas compute the settings of a
-   * new partition, so adding "partition" to a row needs a feature level.
+   * new partition, so adding "partition" to a row changes how entries replay.
    */
   readonly inheritedBy: readonly Heir[];
   /** The topic configuration that Kafka clients use for the setting. */
@@ -311,7 +312,7 @@ export const LOG_SETTINGS = {
     permission: "internal",
     inheritedBy: [],
   },
-  /** Feature level 2, or the initial level of a new cluster. */
+  /** The level of a stored state without a section for it (core/migration/levels.ts). */
   featureLevel: {
     type: "label",
     label: "proglog.feature-level",

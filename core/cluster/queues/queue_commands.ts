@@ -70,7 +70,7 @@ export type Outcome =
 export type QueueCommand =
   | Exclude<StoredCommand, { kind: "open" | "open_private" }>
   | Extract<StoredCommand, { kind: "open" }> & {
-    /** Whether a new queue is private, and a private one stays so. It requires level 16. */
+    /** Whether a new queue is private, and a private one stays so. */
     readonly isPrivate?: boolean;
   };
 
@@ -83,7 +83,7 @@ const RETRY_FIELDS = {
   dueMs: varint,
 } as const;
 
-/** The stored form of an `Outcome`. Codes 4 and 5 require feature level 3, and 6 level 15. */
+/** The stored form of an `Outcome`. */
 const STORED_OUTCOME = union({
   done: variant(1, RANGE_FIELDS),
   retry_without_reason: variant(2, RETRY_FIELDS),
@@ -147,10 +147,7 @@ const STORED_COMMAND = union({
   buried: variant(3, { ...QUEUE_FIELDS, letterNumber: varint }),
   join: variant(4, { ...QUEUE_FIELDS, worker: text, leaseMs: varint }),
   leave: variant(5, { ...QUEUE_FIELDS, worker: text }),
-  /**
-   * Allows the leader to assign the jobs below `endOffset` to registered workers. It
-   * requires feature level 15.
-   */
+  /** Allows the leader to assign the jobs below `endOffset` to registered workers. */
   reserve: variant(6, { ...QUEUE_FIELDS, endOffset: varint }),
   open_private: variant(OPEN_PRIVATE_CODE, OPEN_FIELDS),
 });

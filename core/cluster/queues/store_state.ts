@@ -2,8 +2,7 @@
  * The replicated state of a queue's store. The store is a hidden log that holds the
  * jobs which have left the main line (net/service/queues/store). The state has only its
  * totals, the heads of its timers and the jobs that have returned from it, so its size
- * does not depend on how many jobs wait. All layouts are permanent, and require feature
- * level 15.
+ * does not depend on how many jobs wait. All layouts are permanent.
  */
 import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { readList, writeList } from "../../bytes/byte_steps.ts";
@@ -106,7 +105,7 @@ export interface ReturnedJob {
   readonly isOpen: boolean;
 }
 
-/** The state of a queue that requires feature level 15. */
+/** The replicated state of a queue's store. */
 export interface StoreState {
   summary: StoreSummary;
   /** The returned jobs by offset, in the order of their return. */
@@ -208,8 +207,7 @@ const ROW = struct({
 const RETURNED_ROW = struct({ ...PLACED_JOB_FIELDS, isOpen: bool });
 
 /**
- * The section that encodes the `StoreState` of each queue. It is separate from that of
- * the queues, so that older clients can read the state of a backup:
+ * The section that encodes the `StoreState` of each queue. Its layout is:
  * ```
  * { ROW | count x RETURNED_ROW } to the end
  * ```
@@ -247,7 +245,7 @@ export class StoreSection implements TableSection {
     while (!reader.isAtEnd) {
       const { logId, name, epoch, ...fields } = ROW.read(reader);
       const queue = this.#owners.find({ logId, name });
-      // An older client copies this section into a backup of other queues.
+      // A stored backup may have rows for queues that it omits.
       const store = queue?.epoch === epoch ? queue.store : createStoreState();
       Object.assign(store, fields);
       yield* readList(reader, RETURNED_ROW, ({ offset, ...job }) => {

@@ -129,11 +129,11 @@ const COMMAND = union({
   erase: variant(4, {}),
   /** Replaces the address with that of a copy. Only a restore writes it. */
   relocate: variant(5, { address: ADDRESS }),
-  /** Moves to a new prefix. It needs the level of `FEATURES.archiveFork`. */
+  /** Moves to a new prefix. */
   fork: variant(6, { fork: FORK }),
-  /** Saves the leader's clock. It needs the level of `FEATURES.deletionGuards`. */
+  /** Saves the leader's clock. */
   clock: variant(7, { state: CLOCK_STATE }),
-  /** Like "erase", while an earlier request is unfinished. It needs the same level. */
+  /** Like "erase", while an earlier request is unfinished. */
   extend_erasure: variant(8, { oldest: ERASURE_REQUEST }),
 });
 

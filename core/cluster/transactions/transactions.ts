@@ -143,11 +143,6 @@ export class Transactions implements TableSection {
     return this.#ids.byId.size;
   }
 
-  /** Whether idle IDs are compacted. Otherwise a new ID may evict another. */
-  get compactsIds(): boolean {
-    return this.#parts.rules.compactsTransactionalIds;
-  }
-
   /** The compacted IDs. */
   get compacted(): Pick<
     CompactIds,
@@ -449,8 +444,11 @@ export class Transactions implements TableSection {
       return { status: "producer_id_taken" };
     }
     this.#isInUse = true;
-    if (this.compactsIds) this.#ids.compacted.delete(id);
-    else this.#ids.makeRoom(owner);
+    if (this.#parts.rules.compactsTransactionalIds) {
+      this.#ids.compacted.delete(id);
+    } else {
+      this.#ids.makeRoom(owner);
+    }
     return toInitResult(this.#ids.add({
       id,
       owner,
@@ -558,7 +556,8 @@ export class Transactions implements TableSection {
     this.#finish(transaction, outcome, timeMs);
     transaction.previous = { producerId, epoch };
     transaction.epoch = epoch + 1;
-    transaction.isExpired = this.compactsIds && outcome !== "restore";
+    transaction.isExpired = this.#parts.rules.compactsTransactionalIds &&
+      outcome !== "restore";
   }
 
   /** Ends an open transaction. */

@@ -60,7 +60,7 @@ export interface Transaction extends ProducerEpoch {
   readonly retiredProducerId?: bigint | undefined;
   /**
    * Whether the server has aborted the transaction of the epoch `previous`, and no
-   * producer has been given the current epoch. It needs `FEATURES.idleTransactionalIds`.
+   * producer has been given the current epoch.
    */
   readonly isExpired?: boolean | undefined;
   readonly timeoutMs: number;

@@ -2,7 +2,7 @@
  * The replicated state of a member of a group of the consumer protocol. It is stored
  * as a classic member, so quotas, backups and listings need no second format. The
  * user data of its subscription holds `SETTINGS`, and that of its assignment holds
- * `PROGRESS`. From feature level 14, one member stores the topic lists of all members
+ * `PROGRESS`. One member stores the topic lists of all members
  * whose lists are equal. The layouts are permanent.
  */
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";

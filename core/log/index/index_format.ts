@@ -1,7 +1,6 @@
 /**
  * The layout of an index file. The body holds the samples. The trailer lets a
- * reader verify and search single blocks of the file. Release 0.2.0 writes no
- * trailer and ignores one, so it can use these files after a rollback. This
+ * reader verify and search single blocks of the file. A stored file may lack it. This
  * module does no I/O.
  *
  * Body:
@@ -24,8 +23,7 @@
  *          for each log, the number of its first run u32
  *          for each 4,096 bytes of everything above, a checksum u32; see
  *            `computeBlockChecksum`
- *          the entry summaries, if any; see entry_summaries.ts. Releases before
- *            0.8.0 write none, and skip them
+ *          the entry summaries, if any; see entry_summaries.ts.
  *          footer:
  *    0  4  magic "plx", version 1
  *    4  4  crc: CRC-32 of footer bytes 8..48

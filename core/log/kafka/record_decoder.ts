@@ -66,7 +66,7 @@ export interface RecordSummary {
   readonly timeMaxMs: number;
   readonly hasKeylessRecords: boolean;
   /**
-   * Whether Kafka clients and earlier versions can read the batch as it is: no varint
+   * Whether Kafka clients can read the batch as it is: no varint
    * is too long, the offset deltas are consecutive, and no time precedes 1970.
    */
   readonly isPortable: boolean;

@@ -10,8 +10,7 @@
  *   part  a slice of the encoded job | header: part (1, 2, ...)
  *
  * A head with 0 parts represents a job whose record was already deleted. A head
- * has no `proglog-dead-log` header, so version 0.2.0 does not requeue it as an
- * empty job.
+ * has no `proglog-dead-log` header.
  */
 import { concatBytes, encodeShortText } from "../../bytes/bytes.ts";
 import { DEAD_HEADERS } from "./job_headers.ts";

@@ -17,7 +17,7 @@
  *   pre_epoch_ms    14  varint     70
  *
  * A time before 1970 is stored as its magnitude in pre_epoch_ms, with
- * NO_TIMESTAMP_FLAG. Versions before 0.7.0 therefore read no time instead of a wrong one.
+ * NO_TIMESTAMP_FLAG. A reader that lacks that field finds no time instead of a wrong one.
  *
  * Validation and decoding are in record_walk.ts.
  */

@@ -63,7 +63,7 @@ const TERM_FIELD = 3;
 const VARINT_BYTES_MAX = 10;
 /**
  * The wire type of each known field, indexed by field number; -1 for unused
- * numbers. Fields 13 and 14 are not listed: earlier versions accepted them
+ * numbers. Fields 13 and 14 are not listed: stored records may have them
  * with any wire type, so they are ignored unless they are varints.
  */
 const WIRE_TYPES = [-1, 2, 0, 0, 0, -1, -1, -1, -1, -1, 2, 2, 0];

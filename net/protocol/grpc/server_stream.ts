@@ -168,10 +168,6 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     return this.#host.buffers;
   }
 
-  get peerWindowBytes(): number | undefined {
-    return this.session.peerWindowBytes;
-  }
-
   get readAdmission(): ReadAdmission | undefined {
     return this.#host.readAdmission;
   }

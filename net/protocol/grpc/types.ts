@@ -59,8 +59,6 @@ export interface ServerCall {
   readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
   /** Admits the reads whose results become responses. */
   readonly readAdmission?: ReadAdmission | undefined;
-  /** The caller's initial HTTP/2 stream window. Absent in other protocols. */
-  readonly peerWindowBytes?: number | undefined;
   /**
    * A buffer pool for large responses. The connection returns each buffer to
    * the pool after writing it.

@@ -121,10 +121,6 @@ export class Connection
     return this.#peerSettings.headerListMaxBytes;
   }
 
-  get peerWindowBytes(): number {
-    return this.#peerSettings.streamWindowBytes;
-  }
-
   get isMidFrame(): boolean {
     return this.#reader.hasPartialFrame;
   }

@@ -207,8 +207,6 @@ export interface Http2Connection {
    * field.
    */
   readonly headerListMaxBytes: number;
-  /** The peer's SETTINGS_INITIAL_WINDOW_SIZE. Absent on an HTTP/1.1 connection. */
-  readonly peerWindowBytes?: number;
   /** Ends the connection with the error ENHANCE_YOUR_CALM. */
   abort(message: string): void;
 

@@ -5,7 +5,6 @@
  */
 import { decode } from "../../../core/bytes/layout.ts";
 import { decodeStoredValue } from "../../../core/cluster/atomic_writes/ledger_entries.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { LOG_SETTINGS } from "../../../core/cluster/logs/setting_table.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -34,7 +33,6 @@ import {
   parseHistoryKey,
 } from "../queues/outcomes/reset_history.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { raiseForRequest } from "../requests/level_raise.ts";
 import {
   CATALOG_ID,
   readSchedule,
@@ -75,9 +73,6 @@ export async function restoreJobEntries(
 ): Promise<void> {
   authorizeRestoredRecords(guard, call.peer, replica.logs.name(ownerId)!);
   const entries = decodeEntries(ownerId, records);
-  if (entries.some(needsJobStores)) {
-    await raiseForRequest({ replica, call }, FEATURES.jobStores);
-  }
   await ledgers.create(ownerId);
   await ledgers.withLocks(entries, async () => {
     const missing: NewEntry[] = [];
@@ -154,16 +149,6 @@ function isJobEntry(key: string, stored: Uint8Array): boolean {
     if (isProglogError(error, "corrupt")) return false;
     throw error;
   }
-}
-
-/** Reports whether an entry uses the layouts that came with the stores of jobs. */
-function needsJobStores({ key, value: stored }: NewEntry): boolean {
-  if (!key.startsWith(ENTRY_KINDS.jobId)) {
-    return parseEntryKey(key)?.kind === "death" ||
-      (parseReplacedKey(key) ?? parseHistoryKey(key)) !== undefined;
-  }
-  const { value } = decodeStoredValue(stored);
-  return decode(POSITION, value, "the position of a job").origin !== undefined;
 }
 
 function invalidEntriesError(reason: string): ProglogError {

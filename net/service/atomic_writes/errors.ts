@@ -1,13 +1,7 @@
 /** The errors of transactions. Each names the part of the request that failed. */
 import { assert } from "../../../core/assert.ts";
 import type { AtomicResult } from "../../../core/cluster/atomic_writes/commands.ts";
-import {
-  IDEMPOTENCY_KEY_TABLE,
-  TABLE_LIMIT_KIND,
-  TABLE_LIMIT_RETRY_MS,
-} from "../../../core/cluster/tables.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { IDEMPOTENCY_KEY_COUNT_MAX } from "../../../core/limits.ts";
 import { DEFAULT_LOG, quoteName } from "../../../core/names.ts";
 import { describeReader } from "../../../core/cluster/logs/log_descriptions.ts";
 import { capitalize } from "../../../core/text/vocabulary.ts";
@@ -118,16 +112,12 @@ export function toError(
   });
 }
 
+/** Returns the error for the stored result of a request that an old entry has rejected. */
 function keyTableFullError(): ProglogError {
-  const details = {
-    kind: TABLE_LIMIT_KIND,
-    table: IDEMPOTENCY_KEY_TABLE.name,
-    retry_after_ms: TABLE_LIMIT_RETRY_MS,
-  } as const;
   return new ProglogError(
-    "overloaded",
-    `Cannot store a new idempotency key: the cluster has reached its limit of ${IDEMPOTENCY_KEY_COUNT_MAX}. ${IDEMPOTENCY_KEY_TABLE.remedy}`,
-    { details, outcome: "not_done" },
+    "conflict",
+    "Cannot store the idempotency key: its table was full when the request was decided; send a new request",
+    { outcome: "not_done" },
   );
 }
 

@@ -10,6 +10,10 @@ import {
   encodeRestoreCommand,
   type RestoreCommand,
 } from "../../../core/cluster/restore_state.ts";
+import {
+  joinSections,
+  splitSections,
+} from "../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
@@ -249,5 +253,51 @@ Deno.test("a restore sets the next offset of a log whose only entry was truncate
   await world.leader([old.id]);
   assert.deepEqual(await world.produce(old, ["new"]), { offset: 2, count: 1 });
   assert.deepEqual(readValues(old.replica), ["new"]);
+  await world.stopAll();
+});
+
+/** Uploads a state in one part, and begins its restore. */
+async function upload(
+  world: ReplicaWorld,
+  replica: Replica,
+  bytes: Uint8Array,
+) {
+  await restore(world, replica, { kind: "part", backup, position: 0, bytes });
+  return await restore(world, replica, {
+    kind: "begin",
+    backup,
+    epochsBefore: 0,
+  });
+}
+
+Deno.test("a restore keeps the level and the pin of its target", async () => {
+  const world = await ReplicaWorld.create(["a"]);
+  const { replica } = await world.leader();
+  const { features } = replica.sections;
+  await world.time.settled(replica.levelPin.pin());
+  const oldest = new Sections({});
+  await assert.rejects(upload(world, replica, oldest.encode()), {
+    code: "conflict",
+  });
+  oldest.features.resetLabels(features);
+  assert.ok((await upload(world, replica, oldest.encode())).ok);
+  assert.deepEqual(
+    [features.isCurrent, features.pin],
+    [true, features.supportedLevel],
+  );
+  await world.stopAll();
+});
+
+Deno.test("a restore rejects a state whose attachment the client has not read", async () => {
+  const world = await ReplicaWorld.create(["a"]);
+  const { replica } = await world.leader();
+  const sections = splitSections(new Sections({}).encode());
+  // An ended restore, followed by the attachment for a client of level 1.
+  sections.set(RESTORE, Uint8Array.of(3, 0, 0, 1));
+  await assert.rejects(upload(world, replica, joinSections(sections)), {
+    code: "invalid_argument",
+    details: { kind: "client_too_old" },
+  });
+  assert.equal(replica.sections.restored.isInProgress, false);
   await world.stopAll();
 });

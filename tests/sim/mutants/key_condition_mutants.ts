@@ -68,7 +68,7 @@ export const KEY_CONDITION_MUTANTS: readonly Mutant[] = [
     replace: "false",
   }),
   mutant("idempotency_key_hides_other_targets", IDEMPOTENCY_TEST, {
-    file: "core/migration/idempotency_key_table.ts",
+    file: "core/cluster/atomic_writes/idempotency_keys.ts",
     find: "use.targets === key.targets",
     replace: "true",
   }),

@@ -23,10 +23,6 @@ export const RECOVERY_FENCE_MUTANTS: readonly Mutant[] = [
       file: "core/node/restored_transactions.ts",
       find: "[createFenceRequest()]",
       replace: "[]",
-    }, {
-      file: "core/node/restore_from_archive.ts",
-      find: ' && readFence(logs) === "requested"',
-      replace: "",
     }],
     killers: [SEEDS, {
       kind: "test",

@@ -17,14 +17,9 @@ function mutant(
 }
 
 export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
-  mutant("full_labels_disable_restore_guards", RETENTION, {
-    file: "core/node/restore_from_archive.ts",
-    find: "if (!hasGuards(committed.sections)) {",
-    replace: "if (false) {",
-  }),
   mutant("full_labels_disable_recover_fence", RECOVER, {
     file: "core/node/force_new_cluster.ts",
-    find: "if (!canRequestFence(sections.logs)) {",
+    find: "if (!isCurrent) {",
     replace: "if (false) {",
   }),
   mutant("restore_holds_no_packs", PACKS, {
@@ -51,10 +46,6 @@ export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
     file: "core/node/restore_from_archive.ts",
     find: 'createPauseCommand("all", UNCHECKED),\n    ];',
     replace: "];",
-  }, {
-    file: "core/node/restore_from_archive.ts",
-    find: "getClusterPause(logs) !== undefined &&",
-    replace: "",
   }),
   mutant("retention_ignores_pause", RETENTION, {
     file: "core/replica/retention/retention.ts",

@@ -27,11 +27,11 @@ export const TABLE_MUTANTS: readonly Mutant[] = [
     replace: "",
   }),
   killedBy(
-    ["tests/core/cluster/tables_test.ts", "queues"],
+    ["tests/core/migration/rules_test.ts", "hasTableHeadroom"],
     "apply_the_headroom_at_every_level",
     {
       file: "core/cluster/sections.ts",
-      find: "this.features.level >= FEATURES.tableHeadroom.level",
+      find: "this.rules.hasTableHeadroom",
       replace: "true",
     },
   ),

@@ -24,11 +24,15 @@ export const TRANSACTION_STATE_MUTANTS: readonly Mutant[] = [
     find: "transaction.openedIndex !== openedIndex",
     replace: "false",
   }),
-  mutant("a queue opens on a log with gaps below level 9", STATE_TEST, {
-    file: "core/cluster/topics/compaction_rules.ts",
-    find: "features.level >= FEATURES.queuesWithGaps.level",
-    replace: "true",
-  }),
+  mutant(
+    "a queue opens on a log with gaps below level 9",
+    "tests/core/migration/rules_test.ts",
+    {
+      file: "core/cluster/topics/compaction_rules.ts",
+      find: "rules.allowsQueuesWithGaps",
+      replace: "true",
+    },
+  ),
   mutant("every read includes open records", READER_TEST, {
     file: READER,
     find: "request.includesOpen ?",

@@ -47,8 +47,8 @@ export const TRANSACTIONAL_ID_MUTANTS: readonly Mutant[] = [
   }),
   mutant("finished_producers_evict_others", STATE_TEST, {
     file: "core/cluster/transactions/transactions.ts",
-    find: "FEATURES.finishedProducers.level",
-    replace: "Infinity",
+    find: "this.#parts.rules.finishesProducers",
+    replace: "false",
   }),
   mutant(
     "loss_ignores_compacted_ids",

@@ -25,6 +25,8 @@ export async function startAgedAgent(aged: AgedOptions) {
     httpAddress: KAFKA_LOOPBACK,
     segmentBytesMax: 64 * 1024 * 1024,
     retentionAgeMs: 30 * DAY_MS,
+    // The table of recent transactional IDs must stay full.
+    recentIdsTarget: Infinity,
   };
   const logger = createLogger({
     level: "error",
@@ -42,11 +44,6 @@ export async function startAgedAgent(aged: AgedOptions) {
   const { sections } = replica;
   await until("the agent leads", () => readiness.isInSync);
   const counts = fillState(sections, { nowMs: Date.now(), ...aged });
-  // The table of recent transactional IDs must stay full.
-  Object.defineProperty(sections.transactions, "compactsIds", {
-    value: false,
-    configurable: true,
-  });
   for (const ids = [...sections.logs.ids()]; ids.length > 0;) {
     await Promise.all(
       ids.splice(0, 500).map((id) => {

@@ -1,5 +1,6 @@
 /** Tests that no operation gives more than a grant, or a way around a denial. */
 import assert from "node:assert/strict";
+import { SUPPORTED_LEVEL } from "../../../../core/cluster/features/feature_levels.ts";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Backups } from "../../../../net/rpc/gen/proglog/v1/backups_pb.ts";
 import { Groups } from "../../../../net/rpc/gen/proglog/v1/groups_pb.ts";
@@ -109,7 +110,9 @@ Deno.test("a backup needs access to the records", async () => {
 Deno.test("a denial for everyone binds only the backup of an administrator who cannot lift it", async () => {
   const cluster = await startCluster();
   const logId = cluster.leader.group.replica.logs.findId(name);
-  const state = rpc(Backups.method.readState, {});
+  const state = rpc(Backups.method.readState, {
+    featureLevel: SUPPORTED_LEVEL,
+  });
   const read = rpc(Backups.method.readRecords, {
     ranges: [{ logId, endOffset: 3 }],
   });

@@ -1,6 +1,7 @@
 /** Tests that waiting calls end when their caller loses access, on every node. */
 import assert from "node:assert/strict";
 import { fromBinary, fromJson, toBinary } from "@bufbuild/protobuf";
+import { SUPPORTED_LEVEL } from "../../../../core/cluster/features/feature_levels.ts";
 import { outcomeOf, type ProglogError } from "../../../../core/errors.ts";
 import { Metadata } from "../../../../net/protocol/grpc/metadata.ts";
 import { asProglogError } from "../../../../net/rpc/error_status.ts";
@@ -329,7 +330,9 @@ Deno.test("backup streams that the client does not read end after a revocation",
     endOffset: 3,
   }];
   const calls = [
-    backups.readState(createTestCall({ peer }), { featureLevel: 12 }, sink),
+    backups.readState(createTestCall({ peer }), {
+      featureLevel: SUPPORTED_LEVEL,
+    }, sink),
     backups.readRecords(createTestCall({ peer }), { ranges }, sink),
   ].map((stream) => {
     const call: OpenCall = { status: "open", responses: [] };

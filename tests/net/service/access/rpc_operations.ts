@@ -2,6 +2,7 @@
  * The methods of the gRPC API. The permissions are those of the protos,
  * docs/reference/file_access.md, docs/logs.md and docs/work_queues.md.
  */
+import { SUPPORTED_LEVEL } from "../../../../core/cluster/features/feature_levels.ts";
 import type { Action } from "../../../../core/actions.ts";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Admin } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
@@ -117,10 +118,11 @@ function topicRecordOperations(): Operation[] {
       "leader",
       { setup },
     ),
-    ...atEachConsistency(method.fetch, { topic }, {
-      needs: has("consume", topic),
-      setup,
-    }),
+    ...atEachConsistency(
+      method.fetch,
+      { topic },
+      { needs: has("consume", topic), setup },
+    ),
   ];
 }
 
@@ -544,7 +546,11 @@ function backupOperations(): Operation[] {
   const { method } = Backups;
   const backupId = "backup";
   return [
-    row(rpc(method.readState, { featureLevel: 6 }), CLUSTER_ADMIN, "leader"),
+    row(
+      rpc(method.readState, { featureLevel: SUPPORTED_LEVEL }),
+      CLUSTER_ADMIN,
+      "leader",
+    ),
     row(
       rpc(method.readRecords, { ranges: [{ logId: ORDERS_ID, endOffset: 3 }] }),
       CLUSTER_ADMIN,

@@ -587,7 +587,7 @@ export const EvictionBoundSchema: GenMessage<EvictionBound> = /*@__PURE__*/
 export type TableUsage = Message<"proglog.v1.TableUsage"> & {
   /**
    * "logs", "cursors", "queues", "groups", "group_bytes", "producers",
-   * "transactional_id_bytes", "idempotency_keys" or "connections".
+   * "transactional_id_bytes" or "connections".
    *
    * @generated from field: string name = 1;
    */

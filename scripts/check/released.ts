@@ -21,6 +21,9 @@ export const RELEASES = [
 /** A released version and the commit that it was built from. */
 export type Release = typeof RELEASES[number];
 
+/** The release whose programs keep working, and whose clusters upgrade without a stop. */
+export const LAST_RELEASE: Release = RELEASES.at(-1)!;
+
 /**
  * Returns the message for a check that is skipped because the git history lacks
  * a release.

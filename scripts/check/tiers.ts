@@ -130,8 +130,7 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
     tier: "soak",
     pattern: "tests/e2e/cluster_{health,members,recipes,reference}_test.ts",
   },
-  // compat/bootstrap_test.ts and net/agent/cluster/cluster_bootstrap_test.ts form
-  // clusters with --bootstrap-expect.
+  // net/agent/cluster/cluster_bootstrap_test.ts forms clusters with --bootstrap-expect.
   { tier: "soak", pattern: "tests/e2e/bootstrap_expect_test.ts" },
   // e2e/invite_test.ts joins separate machines, and
   // net/agent/choose_addresses_test.ts covers the choice of addresses.
@@ -149,8 +148,6 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   // e2e/disk_full_test.ts fills a real disk, and core/replica/full_disk_recovery_test.ts
   // and core/membership/disk_health_test.ts cover clusters.
   { tier: "soak", pattern: "tests/e2e/{cluster_disk_full,low_disk}_test.ts" },
-  // A defect of 0.2.0. core/replica/health/missing_records_test.ts covers the recovery.
-  { tier: "soak", pattern: "tests/compat/local_deletion_test.ts" },
   // tests/combinations and tests/loops restart the same commands, and
   // cli/commands/copy/*_test.ts resume a copy.
   { tier: "soak", pattern: "tests/e2e/{copy,cursors}_test.ts" },

@@ -1,17 +1,17 @@
 /**
  * Generates net/rpc/gen from net/rpc/proto: the unmodified output of protoc-gen-es,
  * and the list of the files' descriptors for server reflection and JSON. It fails
- * if a change would break the clients of a released version.
+ * if a change would break the clients of the last release.
  *
  * With `--check` it writes nothing, and exits with status 1 if the generated
  * files are out of date. It then needs no git history, because it leaves the
- * comparison with the releases to tests/compat/protos_test.ts.
+ * comparison with the release to tests/compat/protos_test.ts.
  */
 import { join, relative } from "node:path";
 import {
   extractReleaseSources,
   formatMissingHistory,
-  RELEASES,
+  LAST_RELEASE,
 } from "../check/released.ts";
 import { toolArguments } from "../tools/tools.ts";
 
@@ -45,20 +45,14 @@ async function main(): Promise<void> {
 }
 
 async function compareWithReleased(): Promise<void> {
-  for (const release of RELEASES) {
-    const sources = await extractReleaseSources(release);
-    if (sources === undefined) {
-      const reason = formatMissingHistory(release);
-      print(`SKIPPED: the comparison with the released protos: ${reason}`);
-      continue;
-    }
-    await runBuf([
-      "breaking",
-      ".",
-      "--against",
-      join(sources, PROTO_RELATIVE_PATH),
-    ]);
+  const sources = await extractReleaseSources(LAST_RELEASE);
+  if (sources === undefined) {
+    const reason = formatMissingHistory(LAST_RELEASE);
+    print(`SKIPPED: the comparison with the released protos: ${reason}`);
+    return;
   }
+  const against = join(sources, PROTO_RELATIVE_PATH);
+  await runBuf(["breaking", ".", "--against", against]);
 }
 
 async function generate(outputDirectory: string): Promise<void> {

@@ -1,20 +1,20 @@
 /**
  * Runs the programs and scripts written for the last release against the current
- * agent, using the current library and CLI, and at full size the released ones.
+ * agent, using the current library and CLI, and the released ones.
  * record_release.ts recorded the expected output with the release itself.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import * as embedded from "../../examples/embedded_log.ts";
 import { program, Workspace } from "../e2e/support/process.ts";
 import { stepWith, succeeds } from "../support/requirements.ts";
-import { IS_FULL_SIZE } from "../support/scale.ts";
 import {
   outputFile,
   PROGRAM_FILES,
   programFile,
   runProgram,
 } from "./support/old_programs.ts";
-import { testWithLastRelease } from "./support/released_program.ts";
+import { testWithRelease } from "./support/released_program.ts";
 import { CURRENT_SOURCES } from "./support/surface.ts";
 
 const JQ = {
@@ -23,14 +23,13 @@ const JQ = {
   remedy: "apt-get install jq",
 };
 
-testWithLastRelease(
+testWithRelease(
   "programs written for a release produce their recorded output",
   (release, test) =>
     Workspace.use(async (workspace) => {
       const clients = {
         current: { sources: CURRENT_SOURCES, program: program() },
-        // upgrade_test.ts also runs the released client against current agents.
-        ...IS_FULL_SIZE && { release },
+        release,
       };
       for (const [name, client] of Object.entries(clients)) {
         for (const file of PROGRAM_FILES) {
@@ -40,9 +39,11 @@ testWithLastRelease(
           const run = async () => {
             const agent = await workspace.agent({ name: `${name}-${file}` });
             const path = programFile(release.version, file);
-            const output = await runProgram(workspace, { ...client, agent }, {
-              path,
-            });
+            const output = await runProgram(
+              workspace,
+              { ...client, agent },
+              { path },
+            );
             const recorded = await Deno.readTextFile(
               outputFile(release.version, file),
             );
@@ -68,7 +69,7 @@ bob did order 5
 0 orders to do, nothing can be lost
 `;
 
-testWithLastRelease(
+testWithRelease(
   "the examples of a release run with the current library and agent",
   ({ sources }) =>
     Workspace.use(async (workspace) => {
@@ -93,5 +94,18 @@ testWithLastRelease(
           file,
         );
       }
+    }),
+);
+
+testWithRelease(
+  "the embedded log opens a directory that the release wrote",
+  ({ sources }) =>
+    Workspace.use(async (workspace) => {
+      const path = join(sources, "examples", "embedded_log.ts");
+      const released: typeof embedded = await import(path);
+      const directory = workspace.path("log");
+      await released.appendAndRead(directory, ["a"]);
+      const values = await embedded.appendAndRead(directory, ["b"]);
+      assert.deepEqual(values, ["a", "b"]);
     }),
 );

@@ -3,13 +3,13 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { toolArguments } from "../../scripts/tools/tools.ts";
-import { testWithEachRelease } from "./support/released_program.ts";
+import { testWithRelease } from "./support/released_program.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const PROTOS = "net/rpc/proto";
 
-testWithEachRelease(
-  "buf rejects a proto change that would break a release",
+testWithRelease(
+  "buf rejects a proto change that would break the last release",
   async ({ sources }) => {
     const directory = Deno.makeTempDirSync({ prefix: "proglog_protos_" });
     try {
@@ -28,7 +28,7 @@ testWithEachRelease(
 );
 
 // Older code generators, such as protoc-gen-go 1.3, reject a file with such a field.
-testWithEachRelease(
+testWithRelease(
   "the proto of a released service gets no first optional field",
   ({ sources }) => {
     const hasOptional = (root: string, file: string) =>
@@ -52,7 +52,7 @@ function change(directory: string, file: string, from: string, to = ""): void {
   Deno.writeTextFileSync(path, text.replace(from, to));
 }
 
-/** Returns the breaking changes that buf reports against a release's protos. */
+/** Returns the breaking changes that buf reports against the release's protos. */
 async function findBreakingChanges(
   { directory, sources }: { directory: string; sources: string },
 ): Promise<string> {

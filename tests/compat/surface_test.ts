@@ -1,29 +1,28 @@
 /**
  * Checks that the public interface of the last release, as recorded in
  * surface_*.txt, still exists. Additions are allowed. This test does not run
- * the releases, so it needs no git history.
+ * the release, so it needs no git history.
  */
 import assert from "node:assert/strict";
-import { RELEASES } from "../../scripts/check/released.ts";
+import { LAST_RELEASE } from "../../scripts/check/released.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import {
   collectSurface,
-  CURRENT_SOURCES,
   findBreakingChanges,
   formatSurface,
   parseSurface,
-  readSurface,
-  resolveDefaults,
+  SURFACE_CLUSTER,
   type SurfaceEntry,
+  surfaceFile,
 } from "./support/surface.ts";
 
-Deno.test("commands, flags, JSON keys, settings, metrics and exports of the last release are unchanged", () =>
+Deno.test("commands, flags, JSON keys, metrics and HTTP responses of the last release are unchanged", () =>
   Workspace.use(async (workspace) => {
-    const cluster = await Cluster.start(workspace, { hasKafka: true });
-    const current = await collectSurface(cluster, CURRENT_SOURCES);
-    const released = readSurface(RELEASES.at(-1)!.version);
-    assert.deepEqual(findBreakingChanges(released, current), []);
+    const cluster = await Cluster.start(workspace, SURFACE_CLUSTER);
+    const current = await collectSurface(cluster);
+    const text = await Deno.readTextFile(surfaceFile(LAST_RELEASE.version));
+    assert.deepEqual(findBreakingChanges(parseSurface(text), current), []);
   }));
 
 Deno.test("findBreakingChanges() reports removals and changes, but not additions", () => {
@@ -46,19 +45,6 @@ Deno.test("findBreakingChanges() reports removals and changes, but not additions
   ]);
 });
 
-Deno.test("a default that was recorded as help text is compared by its value", () => {
-  const released = resolveDefaults(parseSurface(
-    "flag --port = has a value; default any that is free | proglog console\n",
-  ));
-  const withDefault = (port: number): SurfaceEntry[] => [
-    ["proglog console", "flag --port", `has a value; default ${port}`],
-  ];
-  assert.deepEqual(findBreakingChanges(released, withDefault(0)), []);
-  assert.deepEqual(findBreakingChanges(released, withDefault(8080)), [
-    'proglog console: flag --port was "has a value; default 0" and is "has a value; default 8080"',
-  ]);
-});
-
 Deno.test("findBreakingChanges() lets an argument become optional, but not required", () => {
   const required: SurfaceEntry[] = [[
     "proglog work",
@@ -73,11 +59,14 @@ Deno.test("findBreakingChanges() lets an argument become optional, but not requi
   assert.deepEqual(findBreakingChanges(required, optional), []);
   assert.equal(findBreakingChanges(optional, required).length, 1);
   const countBreaks = (arities: string) =>
-    findBreakingChanges([["a", "arguments", "one or one, none or more"]], [[
-      "a",
-      "arguments",
-      arities,
-    ]]).length;
+    findBreakingChanges(
+      [["a", "arguments", "one or one, none or more"]],
+      [[
+        "a",
+        "arguments",
+        arities,
+      ]],
+    ).length;
   assert.equal(countBreaks("none or one, none or more"), 0);
   assert.equal(countBreaks("none or one, one or more"), 1);
   assert.equal(countBreaks("none or one"), 1);

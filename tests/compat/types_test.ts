@@ -1,18 +1,18 @@
 /**
  * Checks source compatibility with the last release. Its examples must compile
  * against the current packages, and each current export must be assignable to
- * its released type.
+ * its released type, unless the release had deprecated it.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { testWithLastRelease } from "./support/released_program.ts";
+import { testWithRelease } from "./support/released_program.ts";
 import { CURRENT_SOURCES } from "./support/surface.ts";
 
 /**
  * Type helpers for the generated checks. `Open<T>` drops private members, which
  * would make any two classes incompatible, and turns methods into function
  * properties, whose parameters TypeScript compares strictly. It also drops the
- * members named in `Internal`, which are tagged as internal. Of an overloaded
+ * members named in `Internal`, which are internal or deprecated. Of an overloaded
  * function, it keeps the last two signatures.
  */
 const OPEN = `
@@ -30,7 +30,7 @@ type Open<T> = T extends Leaf ? T
   : Members<T>;
 `;
 
-testWithLastRelease(
+testWithRelease(
   "code written against the released types compiles with the current ones",
   async (released) => {
     const directory = await Deno.makeTempDir({ prefix: "proglog_types_" });
@@ -78,8 +78,10 @@ interface Documented {
   readonly jsDoc?: { readonly tags?: readonly { readonly kind: string }[] };
 }
 
-interface Documentation extends Documented {
+interface Documentation {
+  readonly name: string;
   readonly declarations: readonly {
+    readonly jsDoc?: Documented["jsDoc"];
     readonly def?: {
       readonly typeParams?: readonly { readonly default?: unknown }[];
       readonly constructors?: readonly Documented[];
@@ -104,7 +106,8 @@ async function generateChecks(sources: string): Promise<string> {
       `import type * as then${n} from "../../then/${paths[n]}";`,
       `import type * as now${n} from "../${paths[n]}";`,
       ...symbols.map((symbol: Documentation) => {
-        const { name } = symbol;
+        const { name, declarations } = symbol;
+        if (declarations.some(isInternal)) return "";
         const members = findInternalMembers(symbol);
         for (const member of members) internal.add(member);
         if (!values.includes(name)) {
@@ -135,11 +138,14 @@ function findInternalMembers({ declarations }: Documentation): string[] {
   return declarations.flatMap(({ def = {} }) => {
     const { constructors = [], methods = [], properties = [] } = def;
     return [...constructors, ...methods, ...properties]
-      .filter(({ jsDoc }) =>
-        jsDoc?.tags?.some(({ kind }) => kind === "internal")
-      )
+      .filter(isInternal)
       .map(({ name }) => name);
   });
+}
+
+function isInternal({ jsDoc }: Pick<Documented, "jsDoc">): boolean {
+  const { tags = [] } = jsDoc ?? {};
+  return tags.some(({ kind }) => kind === "internal" || kind === "deprecated");
 }
 
 async function typeCheck(directory: string): Promise<string> {

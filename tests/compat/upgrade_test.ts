@@ -1,246 +1,223 @@
-/**
- * Upgrades a released cluster node by node under load, rolls it back, and
- * upgrades it again, with the steps of CHANGELOG.md and runbook.md. In between,
- * the CLI and client of each version run against agents of the other. At the
- * small size, only one node is rolled back.
- */
+/** Upgrades real agents of the last release, with the commands of docs/upgrades.md. */
 import assert from "node:assert/strict";
-import { SUPPORTED_LEVEL } from "../../core/cluster/features/feature_levels.ts";
-import * as current from "../../net/client/mod.ts";
-import { VERSION } from "../../net/version.ts";
-import { RELEASES } from "../../scripts/check/released.ts";
+import { globSync, readFileSync } from "node:fs";
+import {
+  PREVIOUS_RELEASE_LEVEL,
+  SUPPORTED_LEVEL,
+} from "../../core/cluster/features/feature_levels.ts";
 import type { Cluster } from "../e2e/support/cluster.ts";
-import { clusterClient } from "../e2e/support/cluster_client.ts";
 import { Ledger } from "../e2e/support/ledger.ts";
 import { until, Workspace } from "../e2e/support/process.ts";
-import { scale } from "../support/scale.ts";
-import { checkCommonCalls } from "./support/common_calls.ts";
+import { readNode } from "../e2e/support/read_node.ts";
+import { DocumentedUpgrade } from "./support/documented_upgrade.ts";
 import {
-  DocumentedUpgrade,
-  type Version,
-} from "./support/documented_upgrade.ts";
-import { MixedLoad } from "./support/mixed_load.ts";
-import { testWithEachRelease } from "./support/released_program.ts";
-import {
-  collectAgentSurface,
-  collectCliSurface,
-  CURRENT_SOURCES,
-  findBreakingChanges,
-  isAgentSurface,
-  readSurface,
-  type SurfaceEntry,
-} from "./support/surface.ts";
+  buildExecutable,
+  testWithRelease,
+} from "./support/released_program.ts";
+import { UpgradeLoad } from "./support/upgrade_load.ts";
 
-const NO_BYTES = new Uint8Array(0);
+/** The nodes, in the order of their upgrade. LAST has bootstrapped the cluster. */
+const [LAST, SECOND, FIRST] = ["node-1", "node-2", "node-3"];
 
-testWithEachRelease(
-  "a cluster is upgraded node by node, rolled back, and upgraded again",
-  (released, test) =>
+testWithRelease(
+  "a rolling upgrade with a kill at each step loses nothing, and fails no request",
+  (_, test) =>
     Workspace.use(async (workspace) => {
-      const mixed = new MixedCluster(
-        await DocumentedUpgrade.start(workspace, { released, count: 3 }),
-      );
-      await using currentClient = mixed.client(current);
-      await using releasedClient = mixed.client(await released.client());
-      const load = new MixedLoad([currentClient, releasedClient]);
-      const recorded = readSurface(released.version);
-      const { cluster } = mixed;
-      const { level } = released;
-      await using stack = new AsyncDisposableStack();
-      let ledger: Ledger | undefined;
-      /** Checks that an upgraded leader enforces the pin. */
-      const checkPin = async (name: string) => {
-        // The shared clients may still be connected to a node that has no queues.
-        await using leader = clusterClient(cluster, { names: [name] });
-        assert.equal((await leader.status()).featureLevel?.pinnedLevel, level);
-        if (level === 1) await rejectsQueues(leader, /pinned at level 1/);
+      const options = { hasKafka: true };
+      const upgrade = await DocumentedUpgrade.start(workspace, options);
+      const { cluster } = upgrade;
+      await using load = await UpgradeLoad.start(cluster);
+      await using ledger = await Ledger.start(cluster);
+      const step = async (name: string, run: () => Promise<void>) => {
+        const isPassed = await test.step(name, async () => {
+          await run();
+          await Promise.all([load.untilProgress(), ledger.untilCommitted()]);
+        });
+        assert.ok(isPassed, `The later steps depend on "${name}"`);
       };
-      const rolledBack = scale({
-        small: cluster.names.slice(1, 2),
-        full: cluster.names,
+      const stepBeforeRaise = (name: string, run: () => Promise<void>) =>
+        step(name, async () => {
+          await run();
+          assert.equal(await upgrade.level(), PREVIOUS_RELEASE_LEVEL);
+        });
+      const crash = async (name: string) => {
+        await cluster.agent(name).stop("SIGKILL");
+        await load.untilProgress();
+        await cluster.launch(name);
+        await readNode(cluster, name);
+      };
+
+      await stepBeforeRaise("an old follower is killed", async () => {
+        await crash(cluster.others(await cluster.leader())[0]!);
       });
-      const roll = async (to: Version, names: readonly string[]) => {
-        const finishTransfer = await ledger?.open();
-        for (const name of names) {
-          const client = name === cluster.names[1]
-            ? releasedClient
-            : currentClient;
-          await mixed.change(name, to, load, currentClient);
-          if (to === "current") await checkPin(name);
-          if (level > 1) await runJob(client);
-          await checkCommonCalls(client);
-        }
-        if (finishTransfer) assert.ok(await finishTransfer());
-      };
-      const steps:
-        readonly (readonly [name: string, run: () => Promise<void>])[] = [
-          ["the current CLI and client work with released agents", async () => {
-            const cliSurface = recorded.filter((entry) =>
-              !isAgentSurface(entry)
-            );
-            const found = await collectCliSurface(cluster, CURRENT_SOURCES);
-            assert.deepEqual(findBreakingChanges(cliSurface, found), []);
-            await checkCommonCalls(currentClient);
-            const newCall = currentClient.proxyUnary(
-              "/proglog.v1.Logs/OfToday",
-              NO_BYTES,
-              {
-                isRepeatable: "yes",
-              },
-            );
-            await assert.rejects(newCall, /does not have the call .*OfToday/);
-            assertSame(
-              recorded,
-              await collectAgentSurface(cluster),
-              isAgentSurface,
-            );
-          }],
-          ["the cluster upgrades under load", async () => {
-            if (level >= 9) ledger = stack.use(await Ledger.start(cluster));
-            await mixed.upgrade.pin();
-            await roll("current", cluster.names);
-          }],
-          ["the released CLI and client work with current agents", async () => {
-            const found = await collectCliSurface(cluster, released.sources);
-            assertSame(recorded, found, (entry) => !isAgentSurface(entry));
-            await checkCommonCalls(releasedClient);
-            const members = await currentClient.members();
-            const versions = members.map(({ tags }) => tags["version"]);
-            assert.deepEqual(versions, cluster.names.map(() => VERSION));
-          }],
-          [
-            "the cluster rolls back to the release",
-            () => roll("released", rolledBack),
-          ],
-          // The single-node test finishes the upgrade from the earlier releases.
-          ...released.version === RELEASES.at(-1)?.version
-            ? [
-              ["the cluster upgrades for good", async () => {
-                for (const name of rolledBack) {
-                  await mixed.upgrade.install(name, "current");
-                }
-                await mixed.upgrade.finish();
-                await using leader = clusterClient(cluster, {
-                  names: [await cluster.leader()],
-                });
-                const { featureLevel } = await leader.status();
-                assert.equal(featureLevel?.level, SUPPORTED_LEVEL);
-              }] as const,
-            ]
-            : [],
-          ["the log has every acknowledged record", async () => {
-            await load.check(cluster);
-            await ledger?.check();
-          }],
-        ];
-      for (const [name, run] of steps) {
-        const passed = await test.step(name, run);
-        assert.ok(
-          passed,
-          `step "${name}" failed, and the later steps depend on it`,
-        );
+      await stepBeforeRaise("a node is upgraded and rolled back", async () => {
+        await upgrade.run("replace", FIRST);
+        await load.untilProgress();
+        await upgrade.run("replace", FIRST, "released");
+      });
+      await stepBeforeRaise("a new node hands leadership back", async () => {
+        await upgrade.run("replace", FIRST);
+        const term = await readTerm(cluster, LAST);
+        await load.client.transferLeader({ to: FIRST });
+        await cluster.untilFollows(FIRST, [SECOND, LAST]);
+        assert.ok(await readTerm(cluster, FIRST) >= term + 2);
+      });
+      await stepBeforeRaise("a new follower is killed", () => crash(FIRST));
+      await stepBeforeRaise("the old leader is killed", async () => {
+        await crash(await cluster.leader([SECOND, LAST]));
+      });
+      await stepBeforeRaise("a majority is upgraded", async () => {
+        await upgrade.run("replace", SECOND);
+        await cluster.leader([LAST]);
+      });
+      await stepBeforeRaise("a new leader is killed", async () => {
+        await load.client.transferLeader({ to: SECOND });
+        await crash(SECOND);
+        await cluster.leader([LAST]);
+      });
+      const commitTransfer = await ledger.open();
+      await step("the last old node and its successor are killed", async () => {
+        await cluster.agent(LAST).stop("SIGKILL");
+        const successor = await cluster.leader([FIRST, SECOND]);
+        await cluster.agent(successor).stop("SIGKILL");
+        await cluster.launch(successor);
+        await upgrade.untilLevel(SUPPORTED_LEVEL);
+        assert.ok(await commitTransfer());
+      });
+      await step(
+        "an old agent exits, and a new one opens its data",
+        async () => {
+          await assertTooOld(cluster, LAST);
+          await upgrade.run("start", LAST);
+        },
+      );
+      await load.check();
+      await ledger.check();
+      assert.deepEqual(ledger.fatalErrors, []);
+    }),
+);
+
+const LAST_STEPS = {
+  "is drained": (upgrade: DocumentedUpgrade) => upgrade.run("replace", LAST),
+  async "gets SIGTERM"(upgrade: DocumentedUpgrade) {
+    await upgrade.run("stop", LAST);
+    await upgrade.untilLevel(SUPPORTED_LEVEL);
+    await upgrade.run("start", LAST);
+  },
+};
+
+for (const [event, replaceLast] of Object.entries(LAST_STEPS)) {
+  testWithRelease(
+    `the level rises under load when the last old node ${event}`,
+    () =>
+      Workspace.use(async (workspace) => {
+        const options = { hasKafka: true, upgraded: [FIRST, SECOND] };
+        const upgrade = await DocumentedUpgrade.start(workspace, options);
+        await using load = await UpgradeLoad.start(upgrade.cluster);
+        assert.equal(await upgrade.level(), PREVIOUS_RELEASE_LEVEL);
+        await replaceLast(upgrade);
+        await upgrade.untilLevel(SUPPORTED_LEVEL);
+        await load.check();
+      }),
+  );
+}
+
+testWithRelease(
+  "a cluster at a lower level is upgraded with a full stop",
+  () =>
+    Workspace.use(async (workspace) => {
+      let flags = ["--feature-level-pin", "9"];
+      const options = { args: () => flags };
+      const upgrade = await DocumentedUpgrade.start(workspace, options);
+      const { cluster } = upgrade;
+      const runOnAll = (block: "stop" | "start") =>
+        Promise.all(cluster.names.map((name) => upgrade.run(block, name)));
+      await cluster.run("produce", "before");
+      assert.equal(await upgrade.level(), 9);
+      await upgrade.run("backup", FIRST);
+      await runOnAll("stop");
+      flags = [];
+      await runOnAll("start");
+      await cluster.run("produce", "after", "--timeout", "60s");
+      assert.equal(await upgrade.level(), SUPPORTED_LEVEL);
+      for (const name of cluster.names) {
+        assert.deepEqual(await readNode(cluster, name), ["before", "after"]);
       }
     }),
 );
 
-function rejectsQueues(client: current.ProglogClient, message: RegExp) {
-  const work = client.work({ queue: "early" }).run(() => undefined);
-  return assert.rejects(work, { code: "invalid_argument", message });
+testWithRelease(
+  "a pin keeps a new agent from starting, and the data as it is",
+  () =>
+    Workspace.use(async (workspace) => {
+      const upgrade = await DocumentedUpgrade.start(workspace, { count: 1 });
+      const { cluster } = upgrade;
+      const assertRefused = async (args: string[], remedy: RegExp) => {
+        await upgrade.run("stop", LAST);
+        const before = readGroup(cluster, LAST);
+        await assert.rejects(workspace.agent({ name: LAST, args }), remedy);
+        assert.deepEqual(readGroup(cluster, LAST), before);
+        await cluster.launch(LAST);
+        assert.equal(await cluster.run("consume"), "kept\n");
+        assert.equal(await upgrade.level(), PREVIOUS_RELEASE_LEVEL);
+      };
+      await cluster.run("produce", "kept");
+      const flag = ["--feature-level-pin", `${PREVIOUS_RELEASE_LEVEL}`];
+      await assertRefused(flag, /without --feature-level-pin/);
+      await cluster.run("cluster", "feature-level", "pin");
+      await assertRefused([], /cluster feature-level unpin/);
+      await upgrade.run("unpin", LAST);
+      await upgrade.run("stop", LAST);
+      await upgrade.run("start", LAST);
+      assert.equal(await upgrade.level(), SUPPORTED_LEVEL);
+    }),
+);
+
+testWithRelease(
+  "the current CLI operates an old agent, and a flag overrules its stored pin",
+  () =>
+    Workspace.use(async (workspace) => {
+      const old = await workspace.agent({ program: [await buildExecutable()] });
+      const run = async (line: string, { address } = old) => {
+        const result = await workspace.run([...line.split(" "), ...address]);
+        assert.equal(result.code, 0, `${line}: ${result.stderr}`);
+        return result.stdout;
+      };
+      await run("produce before");
+      await run("status --wait --timeout 60s");
+      await run(`backup take ${workspace.path("backup")}`);
+      await run("cluster feature-level pin");
+      await old.stop("SIGTERM");
+      const args = ["--feature-level-pin", `${SUPPORTED_LEVEL}`];
+      await (await workspace.agent({ args })).stop("SIGTERM");
+      const agent = await workspace.agent();
+      await run("produce after", agent);
+      assert.equal(await run("consume", agent), "before\nafter\n");
+    }),
+);
+
+async function readTerm(cluster: Cluster, name: string): Promise<number> {
+  return Number((await cluster.logStatus(name))?.raft.term);
 }
 
-/**
- * Adds a job to a queue that persists through the test, and asserts that it is
- * the next job delivered.
- */
-async function runJob(client: current.ProglogClient): Promise<void> {
-  const log = "jobs";
-  const logs = await Array.fromAsync(client.logs.list({ prefix: log }));
-  if (logs.length === 0) await client.logs.create(log);
-  await using producer = client.producer({ log });
-  const { offset } = await producer.send("job");
-  await using work = client.work({ log, queue: "workers" });
-  for await (const job of work) {
-    assert.equal(job.offset, offset);
-    return await job.done();
-  }
-  assert.fail("The worker ended without a job");
+/** Starts a node, and asserts that it exits and names the level that it lacks. */
+async function assertTooOld(cluster: Cluster, name: string): Promise<void> {
+  const reason = new RegExp(`feature level ${SUPPORTED_LEVEL}.* or later`);
+  // The agent may learn the level before or after it starts to serve.
+  await assert.rejects(async () => {
+    const agent = await cluster.launch(name);
+    await until("the old agent fails", () => reason.test(agent.log));
+    assert.notEqual(await agent.exited, 0);
+    throw new Error(agent.log);
+  }, reason);
 }
 
-/**
- * Asserts that the public interface recorded for a release and the observed one
- * match in both directions.
- */
-function assertSame(
-  recorded: readonly SurfaceEntry[],
-  found: readonly SurfaceEntry[],
-  isIncluded: (entry: SurfaceEntry) => boolean,
-): void {
-  assert.deepEqual(findBreakingChanges(recorded.filter(isIncluded), found), []);
-  // Current agents may have new tags, and the file was recorded without a
-  // queue.
-  const known = found.filter(([, item]) => !/\.tags\.|queues\[\]/.test(item));
-  assert.deepEqual(findBreakingChanges(known, recorded), []);
-}
-
-/**
- * A cluster in which each node runs either the released or the current version.
- */
-class MixedCluster {
-  readonly cluster: Cluster;
-  readonly upgrade: DocumentedUpgrade;
-
-  constructor(upgrade: DocumentedUpgrade) {
-    this.upgrade = upgrade;
-    this.cluster = upgrade.cluster;
-  }
-
-  client(
-    { createClient }: typeof current,
-  ): current.ProglogClient {
-    const { workspace, addresses } = this.cluster;
-    const config = workspace.path("config");
-    return createClient({
-      addrs: addresses.filter((arg) => arg !== "--addr"),
-      tls: {
-        certFile: `${config}/root-client.pem`,
-        keyFile: `${config}/root-client-key.pem`,
-        caFile: `${config}/ca.pem`,
-      },
-      timeoutMs: 30_000,
-    });
-  }
-
-  /** Restarts a node with another version. No write may fail. */
-  async change(
-    name: string,
-    to: Version,
-    load: MixedLoad,
-    client: current.ProglogClient,
-  ): Promise<void> {
-    // Make the node leader before and after, so that each version elects and
-    // follows the other.
-    await this.#makeLeader(name, client);
-    await this.upgrade.install(name, to);
-    await this.#makeLeader(name, client);
-    await load.untilAcknowledged(10);
-  }
-
-  async #makeLeader(
-    name: string,
-    client: current.ProglogClient,
-  ): Promise<void> {
-    await until(`${name} is the leader`, async () => {
-      const servers = await client.servers();
-      if (servers.some(({ id, isLeader }) => isLeader && id === name)) {
-        return true;
-      }
-      try {
-        await client.transferLeader({ to: name });
-      } catch (error) {
-        // The target may still be catching up, so try again.
-        if (!current.isProglogError(error)) throw error;
-      }
-      return false;
-    });
-  }
+/** Returns the names and contents of the files of a node's Raft group. */
+function readGroup(cluster: Cluster, name: string): Map<string, Uint8Array> {
+  const cwd = `${cluster.dataDirectory(name)}/groups`;
+  const paths = globSync("**", { cwd, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map(({ parentPath, name }) => `${parentPath}/${name}`);
+  assert.ok(paths.length > 0);
+  return new Map(paths.map((path) => [path, readFileSync(path)]));
 }

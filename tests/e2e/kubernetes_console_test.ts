@@ -1,10 +1,6 @@
 /** Tests the chart's console with real Helm and Kubernetes controllers. */
 import assert from "node:assert/strict";
 import {
-  extractReleaseSources,
-  RELEASES,
-} from "../../scripts/check/released.ts";
-import {
   curl,
   dnsmasq,
   etcd,
@@ -38,7 +34,7 @@ testWith(
     dnsmasq(),
     curl(),
   ),
-  "the Helm chart adds a console with logins to a release of 0.8.0",
+  "the Helm chart adds a console with logins to a running cluster",
   async () => {
     const names = [DNS, CLIENT, "proglog-0", ...DEPLOYMENT_NODES];
     await Network.use(names, async (network) => {
@@ -51,12 +47,9 @@ testWith(
 
 async function operate(kubernetes: Kubernetes): Promise<void> {
   await kubernetes.installAsDocumented("--set replicas=1");
-  // --reuse-values takes the defaults from this chart, which has none for the console.
-  const release = RELEASES.find(({ version }) => version === "0.8.0")!;
-  const sources = await extractReleaseSources(release) ?? assert.fail();
-  const notes = await kubernetes.runScript(`
-    helm upgrade proglog ${sources}/deploy/helm/proglog --set replicas=1 --wait
-    ${UPGRADE} --set console.enabled=true`);
+  const notes = await kubernetes.runScript(
+    `${UPGRADE} --set console.enabled=true`,
+  );
   await kubernetes.exec("proglog-0", ["sh", "-ec", createAdminScript(notes)]);
   // The browser reaches localhost, as with `kubectl port-forward`.
   const forwarded = {

@@ -129,7 +129,7 @@ async function renew(machines: Machines): Promise<void> {
 }
 
 async function upgrade(machines: Machines): Promise<void> {
-  const commands = await runbook("install");
+  const commands = await readScript("upgrades.md", "replace");
   for (const name of INITIAL_NODES) {
     assert.match(await machines.run(name, RELEASE + commands), /^healthy/m);
   }

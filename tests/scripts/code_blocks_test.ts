@@ -27,7 +27,6 @@ const MANUAL = [
 
 /** The tests that run the code blocks of each page outside the manual. */
 const RUN_BY: Readonly<Record<string, readonly string[]>> = {
-  "CHANGELOG.md": ["compat/support/documented_upgrade.ts"],
   "CONTRIBUTING.md": ["e2e/guides/short_pages_test.ts"],
   "docs/contributing/formats.md": ["core/log/entry_test.ts"],
   "net/client/README.md": [

@@ -26,11 +26,12 @@ const WORDS_MAX: Readonly<Record<string, number>> = {
   "docs/observability.md": 660,
   "docs/performance.md": 770,
   "docs/recipes.md": 1_000,
-  "docs/runbook.md": 2_000,
+  "docs/runbook.md": 1_500,
   "docs/security.md": 1_320,
   "docs/storage.md": 1_100,
   "docs/transactions.md": 880,
   "docs/tutorial.md": 770,
+  "docs/upgrades.md": 380,
   "docs/work_queues.md": 1_210,
 };
 
@@ -43,16 +44,9 @@ Deno.test("each guide is within its word limit", () => {
   assert.deepEqual(tooLong, []);
 });
 
-/**
- * Returns the text of a guide on one line, without the parts that concern releases:
- * the runbook's section on upgrades, and figures, which name the measured version.
- */
+/** Returns the text of a guide on one line, without figures, which name the measured version. */
 function readCurrentText(page: string): string {
-  return read(page).split(/^(?=## )/m)
-    .filter((section) =>
-      page !== "docs/runbook.md" || !section.startsWith("## Upgrades\n")
-    )
-    .join("").replace(/<!-- figures[^]*?end of figures -->/, "")
+  return read(page).replace(/<!-- figures[^]*?end of figures -->/, "")
     .replace(/\s+/g, " ");
 }
 
@@ -68,12 +62,14 @@ Deno.test("the guides do not use the hidden option --log", () => {
   assert.deepEqual(findInGuides(/--log(?![\w-])/g), []);
 });
 
-Deno.test("the guides mention feature levels and releases only under Upgrades", () => {
+Deno.test("the guides mention feature levels and releases only in Upgrades", () => {
   const versions = RELEASES.map(({ version }) => RegExp.escape(version));
   const pattern = `feature[ -]level|(?<![\\d.])(?:${
     versions.join("|")
   })(?!\\.?\\d)`;
-  assert.deepEqual(findInGuides(new RegExp(pattern, "gi")), []);
+  const found = findInGuides(new RegExp(pattern, "gi"))
+    .filter((line) => !line.startsWith("docs/upgrades.md:"));
+  assert.deepEqual(found, []);
 });
 
 /** Matches the words and forms that core/text/vocabulary.ts has retired. */

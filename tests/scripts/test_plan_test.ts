@@ -19,7 +19,7 @@ const TEST_FILE = /[_.]test\.[cm]?[jt]sx?$/;
 const DECLARES_TESTS = /^(Deno\.test|testWith\w*)\(/m;
 /** Matches a test that requires more than an operating system. */
 const DECLARES_REQUIREMENT =
-  /(testWith(Release|EachRelease)?\(|stepWith\(\s*\w+,)(?!\s*LINUX,)/;
+  /(testWith(Release)?\(|stepWith\(\s*\w+,)(?!\s*LINUX,)/;
 const IMPORTS_REQUIREMENTS =
   /^(import .*|\}) from ".*\/(requirements|released_program)\.ts";$/m;
 

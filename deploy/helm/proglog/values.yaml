@@ -22,8 +22,9 @@ serfPort: 8401
 httpPort: 8402
 clusterDomain: cluster.local
 
-# The feature level that the cluster must not exceed, so that a rollback stays possible.
-# Set it together with a new image, and remove it when you no longer need to roll back.
+# The highest feature level that an image may need. The pod of a later release exits
+# without changing its data, which stops an accidental upgrade at the first pod. Remove
+# the pin in the upgrade that changes the image.
 featureLevelPin: null
 
 # Options of `proglog agent`, keyed by flag name, such as retention-age: 7d.

@@ -1,163 +1,115 @@
 /**
- * Runs the upgrade steps of CHANGELOG.md and docs/runbook.md as they are
- * written. Each node has its own root directory, and this file stands in for
- * `systemctl`.
+ * Runs the code blocks of docs/upgrades.md as they are written. Each node has its own
+ * root directory, and this file stands in for `systemctl`.
  */
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
-import { Cluster } from "../../e2e/support/cluster.ts";
-import { program, type Workspace } from "../../e2e/support/process.ts";
+import { dirname } from "node:path";
+import { Cluster, type ClusterOptions } from "../../e2e/support/cluster.ts";
+import { clusterClient } from "../../e2e/support/cluster_client.ts";
+import { program, until, type Workspace } from "../../e2e/support/process.ts";
 import { readCodeBlocks } from "../../support/code_blocks.ts";
-import type { Released } from "./released_program.ts";
+import { buildExecutable } from "./released_program.ts";
 
-const EXECUTABLE = "/usr/local/bin/proglog";
-const DROP_IN = "/etc/systemd/system/proglog.service.d/pin.conf";
+const BLOCKS = await readCodeBlocks("docs/upgrades.md");
+const INSTALLED = "/usr/local/bin/proglog";
+const DOWNLOADED = "/dist/proglog";
 
-/** The named code blocks of both pages. */
-const BLOCKS = [
-  ...await readCodeBlocks("CHANGELOG.md"),
-  ...await readCodeBlocks("docs/runbook.md"),
-];
+/** The name of a code block of the page. */
+type Block = "backup" | "replace" | "stop" | "start" | "unpin";
 
 /** The executable that an operator installs. */
 export type Version = "released" | "current";
 
-/** A cluster that starts with a release, and the steps that change its version. */
+/** A cluster, and the documented steps that change its version. */
 export class DocumentedUpgrade {
-  readonly #workspace: Workspace;
-  readonly #released: Released;
-  /** The environment of each node's service, as of its last `daemon-reload`. */
-  readonly #environments = new Map<string, Record<string, string>>();
-  #cluster: Cluster | undefined;
+  readonly cluster: Cluster;
+  readonly #programs: Record<Version, string[]>;
 
-  private constructor(workspace: Workspace, released: Released) {
-    this.#workspace = workspace;
-    this.#released = released;
+  private constructor(cluster: Cluster, programs: Record<Version, string[]>) {
+    this.cluster = cluster;
+    this.#programs = programs;
   }
 
-  /** Starts all nodes with the release, and with certificates that it generated. */
+  /** Starts a cluster whose nodes run the release, except those in `upgraded`. */
   static async start(
     workspace: Workspace,
-    { released, count }: {
-      readonly released: Released;
-      readonly count: number;
-    },
+    { upgraded = [], ...options }: ClusterOptions & { upgraded?: string[] },
   ): Promise<DocumentedUpgrade> {
-    const upgrade = new DocumentedUpgrade(workspace, released);
-    await workspace.run(["certs", "init", "--force"], released);
-    upgrade.#cluster = await Cluster.start(workspace, {
-      count,
-      hasKafka: released.level >= 5,
-      env: (name) => upgrade.#environments.get(name) ?? {},
-      program: (name) => {
-        const path = upgrade.#path(name, EXECUTABLE);
-        if (!existsSync(path)) writeLauncher(path, released.program);
+    const programs = {
+      released: [await buildExecutable()],
+      current: program(),
+    };
+    const started = new Set<string>();
+    const cluster = await Cluster.start(workspace, {
+      ...options,
+      // A busy machine must not depose the last old leader, which would raise the level.
+      env: () => ({ PROGLOG_ELECTION_TIMEOUT: "2s" }),
+      program(name) {
+        const path = getRoot(workspace, name) + INSTALLED;
+        if (!started.has(name)) {
+          const version = upgraded.includes(name) ? "current" : "released";
+          writeLauncher(path, programs[version]);
+        }
+        started.add(name);
         return [path];
       },
     });
-    return upgrade;
+    return new DocumentedUpgrade(cluster, programs);
   }
 
-  get cluster(): Cluster {
-    return this.#cluster!;
-  }
-
-  /** Pins the feature level, before any node is upgraded. */
-  async pin(): Promise<void> {
-    const { level } = this.#released;
-    if (level >= 3) {
-      return await this.#run(
-        "pin",
-        this.cluster.names[0]!,
-        (code) => code.replace("LEVEL", `${level}`),
-      );
-    }
-    for (const name of this.cluster.names) {
-      await this.#run(
-        "pin-by-variable",
-        name,
-        (code) => code.replace("PIN=2", `PIN=${level}`),
-      );
-    }
-  }
-
-  /** Upgrades one node, or rolls it back. */
-  async install(name: string, version: Version): Promise<void> {
-    const commandLine = version === "current"
-      ? program()
-      : this.#released.program;
-    writeLauncher(this.#path(name, "/dist/proglog"), commandLine);
-    await this.#run("install", name);
-  }
-
-  /** Removes the pin and raises the level, after all nodes are upgraded. */
-  async finish(): Promise<void> {
-    if (this.#released.level < 3) {
-      for (const name of this.cluster.names) {
-        await this.#run("remove-variable", name);
-      }
-    }
-    await this.#run("finish", this.cluster.names[0]!);
-  }
-
-  /** Runs the lines of a named code block on a node. Each must succeed. */
-  async #run(
-    block: string,
+  /** Runs a named block on a node, with `version` in `dist`. Each line must succeed. */
+  async run(
+    block: Block,
     node: string,
-    edit = (code: string) => code,
+    version: Version = "current",
   ): Promise<void> {
+    const { cluster } = this;
     const { code } = BLOCKS.find(({ name }) => name === block) ??
       assert.fail(`No code block is named ${block}`);
-    for (const line of edit(code).trim().split("\n")) {
-      if (line.startsWith("systemctl ")) await this.#systemctl(line, node);
-      else await this.#shell(line, node);
+    const root = getRoot(cluster.workspace, node);
+    writeLauncher(root + DOWNLOADED, this.#programs[version]);
+    for (const line of code.trim().split("\n")) {
+      if (line === "systemctl start proglog") await cluster.launch(node);
+      else if (line !== "systemctl stop proglog") await this.#shell(line, node);
+      else await cluster.agent(node).stop("SIGTERM");
     }
+  }
+
+  /** Returns the feature level that the leader reports. */
+  async level(): Promise<number | undefined> {
+    const names = [await this.cluster.leader()];
+    await using client = clusterClient(this.cluster, { names });
+    return (await client.status()).featureLevel?.level;
+  }
+
+  /** Waits until the leader reports a feature level. */
+  untilLevel(level: number): Promise<void> {
+    const isReached = async () => await this.level() === level;
+    return until(`the feature level is ${level}`, isReached);
   }
 
   async #shell(line: string, node: string): Promise<void> {
-    const root = this.#path(node, "");
-    const script = `cd ${root} && ${
-      line.replace(/ (?=\/(etc|usr)\/)/g, ` ${root}`)
-    }`;
-    const { code, stdout, stderr } = await this.#workspace.run([script], {
+    const { workspace } = this.cluster;
+    const root = getRoot(workspace, node);
+    const script = `cd ${root} && ${line.replace(INSTALLED, root + INSTALLED)}`;
+    const { code, stdout, stderr } = await workspace.run([script], {
       program: ["sh", "-c"],
       env: {
-        PATH: `${root}/usr/local/bin:${Deno.env.get("PATH")}`,
+        PATH: `${dirname(root + INSTALLED)}:${Deno.env.get("PATH")}`,
         PROGLOG_ADDR: `127.0.0.1:${this.cluster.agent(node).rpcPort}`,
       },
     });
     assert.equal(code, 0, `${node}: ${line}\n${stdout}${stderr}`);
   }
-
-  async #systemctl(line: string, node: string): Promise<void> {
-    const [, verb] =
-      /^systemctl (daemon-reload$|(?:stop|start|restart)(?= proglog$))/.exec(
-        line,
-      ) ??
-        assert.fail(`Unknown command: ${line}`);
-    if (verb === "daemon-reload") {
-      const path = this.#path(node, DROP_IN);
-      const text = existsSync(path) ? Deno.readTextFileSync(path) : "";
-      const settings = [...text.matchAll(/^Environment=(\w+)=(.*)$/gm)];
-      this.#environments.set(
-        node,
-        Object.fromEntries(settings.map((match) => match.slice(1))),
-      );
-    }
-    if (verb === "stop" || verb === "restart") {
-      assert.equal(await this.cluster.agent(node).stop("SIGTERM"), 0);
-    }
-    if (verb === "start" || verb === "restart") await this.cluster.launch(node);
-  }
-
-  #path(node: string, path: string): string {
-    return this.#workspace.path(`${node}-root${path}`);
-  }
 }
 
-function writeLauncher(path: string, commandLine: readonly string[]): void {
-  Deno.mkdirSync(path.replace(/\/[^/]+$/, ""), { recursive: true });
-  const command = commandLine.map((word) => `'${word}'`).join(" ");
+function getRoot(workspace: Workspace, node: string): string {
+  return workspace.path(`${node}-root`);
+}
+
+function writeLauncher(path: string, words: readonly string[]): void {
+  const command = words.map((word) => `'${word}'`).join(" ");
+  Deno.mkdirSync(dirname(path), { recursive: true });
   Deno.writeTextFileSync(path, `#!/bin/sh\nexec ${command} "$@"\n`, {
     mode: 0o755,
   });

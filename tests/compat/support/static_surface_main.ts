@@ -1,7 +1,6 @@
 /**
- * Prints the static surface of a proglog version as JSON: its commands, flags
- * and package exports. The only argument is the path of that version's source
- * tree.
+ * Prints the commands and flags that the help of a proglog version shows, as JSON. The
+ * only argument is the path of that version's source tree.
  */
 import { hostname } from "node:os";
 import { join } from "node:path";
@@ -15,25 +14,7 @@ type Option = Command["options"][number];
 const [sources = ""] = Deno.args;
 const main = await import(join(sources, "cli", "main.ts"));
 const program = await main.buildProgram();
-console.log(JSON.stringify([
-  ...collectCommand(program, "proglog"),
-  ...await collectExports(sources),
-]));
-
-/** Returns one entry for each export of each entry point in deno.json. */
-async function collectExports(sources: string): Promise<SurfaceEntry[]> {
-  const text = await Deno.readTextFile(join(sources, "deno.json"));
-  const { name, exports } = JSON.parse(text);
-  const entries: SurfaceEntry[] = [];
-  for (const [entry, path] of Object.entries<string>(exports)) {
-    const module = await import(join(sources, path));
-    const from = join(name, entry);
-    for (const [exportName, value] of Object.entries(module)) {
-      entries.push([from, `export ${exportName}`, typeof value]);
-    }
-  }
-  return entries;
-}
+console.log(JSON.stringify(collectCommand(program, "proglog")));
 
 function collectCommand(command: Command, name: string): SurfaceEntry[] {
   const arities = command.registeredArguments.map((argument) => {
@@ -42,8 +23,10 @@ function collectCommand(command: Command, name: string): SurfaceEntry[] {
   });
   return [
     [name, "arguments", arities.join(", ") || "none"],
-    ...command.options.flatMap((option) => collectOption(option, name)),
-    ...command.commands.flatMap((child) =>
+    ...command.options.filter(({ hidden }) => !hidden).flatMap((option) =>
+      collectOption(option, name)
+    ),
+    ...command.createHelp().visibleCommands(command).flatMap((child) =>
       collectCommand(child, `${name} ${child.name()}`)
     ),
   ];

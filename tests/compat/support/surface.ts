@@ -1,20 +1,14 @@
 /**
  * Collects and compares the public surface of a proglog version: commands,
- * flags, JSON keys, settings, metrics, HTTP responses and exports.
+ * flags, JSON keys, metrics and HTTP responses. types_test.ts checks the exports.
  *
  * Each line of a surface file has the form "item = description | owners", as in
  * "flag --follow = a switch; off | proglog consume".
  */
 import { join } from "node:path";
-import type { Cluster } from "../../e2e/support/cluster.ts";
-import {
-  clusterCommands,
-  type CommandResults,
-  offlineCommands,
-  runAndCheck,
-} from "./common_commands.ts";
+import type { Cluster, ClusterOptions } from "../../e2e/support/cluster.ts";
 import { collectHttpSurface } from "./http_surface.ts";
-import { runDeno } from "./run_commands.ts";
+import { runJsonCommands } from "./json_commands.ts";
 
 /**
  * One element of the surface, such as a flag, with the command or endpoint that
@@ -34,6 +28,12 @@ export const CURRENT_SOURCES = join(
   "..",
 );
 
+/** The options of the cluster. Its long election timeout keeps the leader on a busy machine. */
+export const SURFACE_CLUSTER: ClusterOptions = {
+  hasKafka: true,
+  args: () => ["--election-timeout", "5s"],
+};
+
 /** Returns the path of the file that lists the surface of a release. */
 export function surfaceFile(version: string): string {
   return join(import.meta.dirname ?? ".", "..", `surface_${version}.txt`);
@@ -52,38 +52,6 @@ export function formatSurface(entries: readonly SurfaceEntry[]): string {
     const owner = new Set(entries.map(([owner]) => owner));
     return `${line} | ${[...owner].sort().join(", ")}\n`;
   }).sort().join("");
-}
-
-/**
- * The defaults that the files of 0.1.0 and 0.2.0 record as help text, mapped to
- * the values that they have in those releases.
- */
-const DESCRIBED_DEFAULTS: ReadonlyMap<string, string> = new Map([
-  ["any that is free", "0"],
-  ["host name", "$HOSTNAME"],
-  ["none", "[]"],
-  ["4MiB - 1KiB", `${4 * 1024 * 1024 - 1024}`],
-]);
-
-/** Replaces the help text of each default with the value that it describes. */
-export function resolveDefaults(
-  entries: readonly SurfaceEntry[],
-): SurfaceEntry[] {
-  return entries.map(([owner, item, description]) => [
-    owner,
-    item,
-    description.replace(
-      /(?<=; default ).*/,
-      (text) => DESCRIBED_DEFAULTS.get(text) ?? text,
-    ),
-  ]);
-}
-
-/** Returns the recorded surface of a release. */
-export function readSurface(version: string): SurfaceEntry[] {
-  const entries = parseSurface(Deno.readTextFileSync(surfaceFile(version)));
-  const hasHelpText = version === "0.1.0" || version === "0.2.0";
-  return hasHelpText ? resolveDefaults(entries) : entries;
 }
 
 /** Parses a surface file. */
@@ -137,28 +105,23 @@ function isRelaxed(released: string, current: string): boolean {
     });
 }
 
-/**
- * Collects the whole surface from the CLI in `sources` and a cluster of the
- * same version.
- */
+/** Collects the surface of a cluster, and of a release's CLI or else the current one. */
 export async function collectSurface(
   cluster: Cluster,
-  sources: string,
+  release?: { readonly sources: string; readonly program: readonly string[] },
 ): Promise<SurfaceEntry[]> {
-  const cliSurface = await collectCliSurface(cluster, sources);
-  return [...cliSurface, ...await collectAgentSurface(cluster)];
-}
-
-/** Reports whether an element belongs to the agent's HTTP surface. */
-export function isAgentSurface([, item]: SurfaceEntry): boolean {
-  return /^(answer|metric|(header|field|label) )/.test(item);
+  return [
+    ...await collectStaticSurface(release?.sources ?? CURRENT_SOURCES),
+    ...collectJsonKeys(await runJsonCommands(cluster, release ?? {})),
+    ...await collectAgentSurface(cluster),
+  ];
 }
 
 /**
  * Collects the HTTP surface from the leader, because some metrics exist only
  * there.
  */
-export async function collectAgentSurface(
+async function collectAgentSurface(
   cluster: Cluster,
 ): Promise<SurfaceEntry[]> {
   const configDirectory = cluster.workspace.path("config");
@@ -173,41 +136,15 @@ export async function collectAgentSurface(
   }
 }
 
-/**
- * Collects the surface of the CLI in `sources` by running all common commands.
- */
-export async function collectCliSurface(
-  { workspace, addresses }: Cluster,
-  sources: string,
-): Promise<SurfaceEntry[]> {
-  const directory = workspace.path(`surface-${crypto.randomUUID()}`);
-  await Deno.mkdir(directory);
-  const results = [
-    ...await runAndCheck(clusterCommands(join(directory, "backup")), {
-      sources,
-      addresses,
-      configDirectory: workspace.path("config"),
-    }),
-    ...await runAndCheck(offlineCommands(directory), {
-      sources,
-      configDirectory: directory,
-    }),
-  ];
-  return [
-    ...await collectStaticSurface(sources),
-    ...collectJsonKeys(results),
-    ...collectConfigKeys(results),
-  ];
-}
-
-/**
- * Collects commands, flags and exports. The directories are fixed, because
- * default values contain them.
- */
+/** Collects commands and flags. The directories are fixed, because defaults contain them. */
 async function collectStaticSurface(sources: string): Promise<SurfaceEntry[]> {
   const main = join(import.meta.dirname ?? ".", "static_surface_main.ts");
-  const env = { CONFIG_DIR: "/etc/proglog", XDG_STATE_HOME: "/var/lib" };
-  return JSON.parse(await runDeno([main, sources], env));
+  const { stdout } = await new Deno.Command(Deno.execPath(), {
+    args: ["run", "-A", "--quiet", "--no-check", main, sources],
+    env: { CONFIG_DIR: "/etc/proglog", XDG_STATE_HOME: "/var/lib" },
+    stderr: "inherit",
+  }).output();
+  return JSON.parse(new TextDecoder().decode(stdout));
 }
 
 /**
@@ -218,7 +155,9 @@ const HISTORY_DEPENDENT_KEYS =
   /(explanations|events|findings|failed_checks)\[\]|labels\.copy/;
 
 /** Returns the keys and value types of all JSON output. */
-function collectJsonKeys(results: CommandResults): SurfaceEntry[] {
+function collectJsonKeys(
+  outputs: readonly [string, unknown][],
+): SurfaceEntry[] {
   const types = new Map<string, Set<string>>();
   const add = (path: string, value: unknown) => {
     const type = Array.isArray(value) ? "array" : typeof value;
@@ -232,11 +171,8 @@ function collectJsonKeys(results: CommandResults): SurfaceEntry[] {
       }
     }
   };
-  for (const [{ command: verb, args = [] }, { stdout }] of results) {
-    if (!args.includes("--json")) continue;
-    for (const line of stdout.trim().split("\n")) {
-      add(`proglog ${verb} --json\n`, JSON.parse(line));
-    }
+  for (const [command, output] of outputs) {
+    add(`proglog ${command} --json\n`, output);
   }
   return [...types].flatMap(([path, found]): SurfaceEntry[] => {
     const [owner = "", key = ""] = path.split("\n");
@@ -250,34 +186,4 @@ function collectJsonKeys(results: CommandResults): SurfaceEntry[] {
 function formatTypes(found: ReadonlySet<string>): string {
   const types = [...found].filter((type) => type !== "null").sort();
   return types.length === 0 ? "null" : types.join(" or ");
-}
-
-interface Schema {
-  readonly type?: string | readonly string[];
-  readonly enum?: readonly string[];
-  readonly anyOf?: readonly Schema[];
-  readonly properties?: Readonly<Record<string, Schema>>;
-}
-
-/** Returns the keys of the config file and their allowed values. */
-function collectConfigKeys(results: CommandResults): SurfaceEntry[] {
-  const [, result] =
-    results.find(([{ command: verb }]) => verb === "config schema") ??
-      [];
-  const { properties = {} }: Schema = JSON.parse(result?.stdout ?? "{}");
-  return Object.entries(properties).flatMap(([key, schema]): SurfaceEntry[] => [
-    [CONFIG, `setting ${key}`, formatSchemaType(schema)],
-    ...schema.enum?.map((
-      name,
-    ): SurfaceEntry => [CONFIG, `setting ${key}: ${name}`, "a choice"]) ?? [],
-  ]);
-}
-
-const CONFIG = "the config file";
-
-function formatSchemaType(
-  { type = "one of its choices", anyOf }: Schema,
-): string {
-  if (anyOf !== undefined) return anyOf.map(formatSchemaType).join(", or ");
-  return typeof type === "string" ? type : type.join(" or ");
 }

@@ -32,7 +32,7 @@
 {{- uniq $hosts | join " " }}
 {{- end }}
 
-{{/* The arguments that set the listeners. Images before 0.8.0 accept only one, without a protocol. */}}
+{{/* The arguments that set the listeners. */}}
 {{- define "proglog.kafkaAddresses" -}}
 {{- $port := include "proglog.kafkaPort" . }}
 {{- $protocol := .Values.kafka.protocol | default "ssl" | lower }}

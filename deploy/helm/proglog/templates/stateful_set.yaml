@@ -45,7 +45,8 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      # An agent normally stops within 5 s. The margin allows for a slow disk.
+      # On SIGTERM, an agent hands its leadership over, so it needs no preStop hook. It
+      # normally stops within 5 s. The margin allows for a slow disk.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -79,7 +80,6 @@ spec:
             - name: CONFIG_DIR
               value: /etc/proglog
             {{- with .Values.featureLevelPin }}
-            # Images before 0.6.0 ignore this variable, but would reject the flag.
             - name: PROGLOG_FEATURE_LEVEL_PIN
               value: {{ . | quote }}
             {{- end }}

@@ -25,9 +25,7 @@ import {
   methodPath,
   toBinary,
 } from "../../net/rpc/protobuf.ts";
-import { FEATURE_LEVEL_MAX } from "../../core/call_headers.ts";
 import type { Entrance } from "./entrance.ts";
-import { parseLevel } from "../../core/cluster/features/feature_levels.ts";
 
 /** The header with which the page directs a call to a specific node. */
 const NODE_HEADER = "proglog-node";
@@ -141,14 +139,7 @@ function proxyUnary(
           const client = address === undefined
             ? clients.client
             : await clients.getNodeClient(address);
-          const levelMax = metadata.get(FEATURE_LEVEL_MAX);
-          const featureLevelMax = levelMax === undefined
-            ? undefined
-            : parseLevel(levelMax) ?? 0;
-          return await client.proxyUnary(path, message, {
-            isRepeatable,
-            featureLevelMax,
-          });
+          return await client.proxyUnary(path, message, { isRepeatable });
         },
       ),
   };

@@ -136,10 +136,7 @@ function parseLogRetentionLimit(
   return { ok: false, message };
 }
 
-/**
- * Returns an agent's retention limit. For compatibility with version 0.1.0, 0
- * means no limit.
- */
+/** Returns an agent's retention limit. 0 means no limit, because it would delete every record. */
 export function agentRetentionLimit(
   value: number | undefined,
 ): number | undefined {

@@ -208,10 +208,6 @@ export interface ClientOptions {
   readonly clusterId: string | undefined;
   /** Whether to print JSON instead of text. */
   readonly json: boolean;
-  /** Whether the command has --dry-run set. */
-  readonly isDryRun?: boolean;
-  /** Whether the command has --yes set. */
-  readonly isConfirmed?: boolean;
   /** Whether to suppress the warnings about slow or unreachable agents. */
   readonly isQuiet?: boolean;
   /** Whether reads go to `addrs` first, as local reads do. */
@@ -317,8 +313,6 @@ export type ClientCommand = CommandWith<
   ClientValues & {
     trace?: Trace | undefined;
     bearer?: TokenSetting | undefined;
-    dryRun?: boolean | undefined;
-    yes?: boolean | undefined;
   }
 >;
 
@@ -351,8 +345,6 @@ export function readClientOptions(
     timeoutMs: values.timeout,
     clusterId: values.clusterId,
     json: values.json,
-    ...(values.dryRun && { isDryRun: true }),
-    ...(values.yes && { isConfirmed: true }),
     trace: values.trace,
   };
 }

@@ -105,7 +105,7 @@ export interface ClusterSnapshot {
   readonly nodes: readonly NodeSnapshot[];
   /** The members of the gossip pool, as reported by the first agent contacted. */
   readonly members: readonly Member[];
-  /** The feature level; undefined if only agents older than 0.3.0 responded. */
+  /** The feature level; undefined if no node has reported it. */
   readonly featureLevel: FeatureLevel | undefined;
 }
 
@@ -123,7 +123,7 @@ export function withNodeAddresses(
 }
 
 /**
- * Describes mixed versions, such as "0.1.0 on log1, 0.2.0 on log2, log3".
+ * Describes mixed versions, such as "1.2.0 on log1, 1.3.0 on log2, log3".
  * Returns undefined if all nodes run the same version.
  */
 export function formatVersions({ nodes }: ClusterSnapshot): string | undefined {

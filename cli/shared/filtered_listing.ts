@@ -22,7 +22,7 @@ const TIMEOUT_MS = 2_000;
 
 /**
  * Prints a note on stderr if the user lacks one of the permissions. It prints nothing if
- * the cluster cannot answer, as with agents before 0.9.0.
+ * the cluster cannot answer.
  */
 export async function warnIfFiltered(
   options: ClientOptions,

@@ -64,7 +64,6 @@ export interface NodeProblem {
     | "at_risk"
     | "discarded"
     | "late_erasure"
-    | "feature_level"
     | "packing"
     | "throttled"
     | "open_transaction"
@@ -439,8 +438,8 @@ export function describeDiscarded(
 }
 
 /**
- * Yields the problems of a node's packs and of its access to the archive. A node
- * with a version before 0.4.0 has none. `nodes` are all nodes of the cluster.
+ * Yields the problems of a node's packs and of its access to the archive.
+ * `nodes` are all nodes of the cluster.
  */
 export function* checkNodeStorage(
   { storage }: Status,
@@ -504,13 +503,6 @@ function isBackupFailing(status: Status | undefined): boolean {
 }
 
 function describePackingError(storage: StorageStatus): NodeProblem {
-  if (storage.isBlockedByFeatureLevel) {
-    return {
-      kind: "feature_level",
-      summary: "cannot pack, so only fully dead segments are freed",
-      detail: storage.error,
-    };
-  }
   const size = formatSize(Number(storage.segmentBytes));
   return {
     kind: "packing",

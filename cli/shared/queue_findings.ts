@@ -64,7 +64,7 @@ export function findQueueProblems(info: NamedQueue): QueueFinding[] {
     addFinding(
       "at_limit",
       `at its limit of ${limit} that are delayed, failed or blocked, or of the leader's memory for jobs, so later jobs wait`,
-      `Start a worker, and raise the feature level to 15 so that waiting jobs move to disk; or raise the memory budget, or discard jobs: ${
+      `Start a worker, so that waiting jobs move to disk; or raise the memory budget, or discard jobs: ${
         suggest("jobs")
       } lists them`,
     );

@@ -86,7 +86,7 @@ function toStateCells(info: QueueInfo): string[] {
   const running = `${info.running}${isRunningPartial(info) ? "+" : ""}`;
   const workers = `${info.workers}${info.hasAbsentWorkers ? "+" : ""}`;
   const delayed = `${info.delayed}${info.isDelayedPartial ? "+" : ""}`;
-  const dead = info.deadLetters ?? info.dead;
+  const dead = info.deadLetters ?? 0;
   const counts = [open, running, delayed, failed, dead, workers].map(String);
   return [...counts, formatOldestJob(info), formatLimits(info)];
 }

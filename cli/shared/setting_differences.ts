@@ -21,10 +21,10 @@ const SETTINGS = {
   },
 } as const;
 
-/** The part of a node's status that is compared. Versions before 0.7.0 have no digests. */
+/** The part of a node's status that is compared. */
 interface ComparedStatus {
   readonly nodeName: string;
-  readonly settingDigests?: Readonly<Record<string, string>>;
+  readonly settingDigests: Readonly<Record<string, string>>;
 }
 
 /** A setting on which nodes disagree. */
@@ -42,7 +42,7 @@ export function findSettingDifferences(
   return Object.entries(SETTINGS).flatMap(([setting, { noun, remedy }]) => {
     const namesByDigest = new Map<string, string[]>();
     for (const { nodeName, settingDigests } of statuses) {
-      const digest = settingDigests?.[setting];
+      const digest = settingDigests[setting];
       if (digest === undefined) continue;
       namesByDigest.set(digest, [...namesByDigest.get(digest) ?? [], nodeName]);
     }

@@ -23,10 +23,8 @@ export interface NodeTable extends Plain<TableUsage> {
 /** The fields of a node's status that this file reads. */
 interface Status {
   readonly nodeName: string;
-  /** Absent in the JSON of an agent before version 0.6.0. */
-  readonly tables?: readonly Plain<TableUsage>[];
-  /** Absent in the JSON of an agent before version 0.7.0. */
-  readonly evictionBounds?: readonly (Omit<EvictionBound, "evictions"> & {
+  readonly tables: readonly Plain<TableUsage>[];
+  readonly evictionBounds: readonly (Omit<EvictionBound, "evictions"> & {
     readonly evictions: bigint | number | string;
   })[];
   readonly logs: readonly {
@@ -43,7 +41,7 @@ export function listTables(
   return [
     ...(leader?.tables ?? []).filter(({ port }) => port === "")
       .map((table) => ({ ...table, node: "" })),
-    ...statuses.flatMap(({ nodeName: node, tables = [] }) =>
+    ...statuses.flatMap(({ nodeName: node, tables }) =>
       tables.filter(({ port }) => port !== "").map((table) => ({
         ...table,
         node,

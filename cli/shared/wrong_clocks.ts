@@ -161,7 +161,7 @@ export function formatSkew(aheadMs: number): string {
   return `${formatDuration(Math.abs(aheadMs))} ${direction}`;
 }
 
-/** Returns the clock of a node, unless it is unreachable or older than 0.9.0. */
+/** Returns the clock of a node, unless it is unreachable or has not reported it. */
 function readClock<Node extends ReportingNode>(
   node: Node,
   nowMs: number,

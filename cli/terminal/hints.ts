@@ -239,12 +239,6 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Restart these agents without the flag, its variable and its config key",
   feature_pin_range:
     "`proglog cluster feature-level` shows the level, and what each node supports",
-  feature_raise_declined:
-    "Enter y to confirm, or run `proglog cluster feature-level raise` first",
-  feature_unconfirmed:
-    "Start these nodes, or remove them with `proglog cluster remove NODE`",
-  feature_unsupported:
-    "Upgrade these nodes, or remove them with `proglog cluster remove NODE`",
   "follow locked": "Stop the other process first",
   follow_directory: "Specify a single file, and run one command per file",
   follow_pipe: "Read it without --follow: `proglog produce < FILE`",
@@ -334,8 +328,6 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Use the same version as the nodes; `proglog --version` prints the version of this program",
   older_agent:
     "Upgrade the nodes; `proglog status --json` prints their versions",
-  older_leader:
-    "Upgrade one node, and make it the leader with `proglog cluster transfer-leader --to NODE`",
   output: "Free some disk space, or write to another destination",
   own_certificate: `${RENEWAL_REMEDY}. Or select others with the --tls flags`,
   recover: "Specify only directories that belong to the same cluster",

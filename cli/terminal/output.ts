@@ -152,11 +152,11 @@ export function describeFailure(error: unknown, commandName = ""): Failure {
 
 /** Returns the message of an error as the CLI prints it. */
 function formatMessage({ message, details }: ProglogError): string {
-  // Nodes add a prefix to the leader's `unavailable`, which up to 0.8.0 claims a lost
-  // connection. The details of a failed transfer show that the leader has responded.
+  // Nodes add a prefix to the leader's `unavailable`. The details of a failed transfer
+  // show that the leader has responded.
   if ("transfer_target" in details) {
     return message.replace(
-      /^.*(lost the connection to the leader|the request to the leader failed): /,
+      /^.*the request to the leader failed: /,
       "",
     );
   }

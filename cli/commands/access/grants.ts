@@ -12,7 +12,7 @@ import {
   GRANTS_ONLY,
   type Principal,
 } from "../../../core/cluster/access/types.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { isProglogError } from "../../../core/errors.ts";
 import { QUEUE_NAME_DEFAULT } from "../../../core/text/vocabulary.ts";
 import { type AnyCommand, Argument, Option } from "../../options/commander.ts";
 import { PERMISSION_HELP } from "../../options/grant_option.ts";
@@ -293,7 +293,7 @@ export function grantsOnlyCommand(): AnyCommand {
         return await runRemoval(
           command,
           toChanges(state === "on" ? "put" : "remove", [GRANTS_ONLY]),
-        ).catch(explainOlderAgent);
+        );
       }
       const { isGrantsOnly } = await withClient(
         readClientOptions(command),
@@ -302,16 +302,4 @@ export function grantsOnlyCommand(): AnyCommand {
       if (json) printJson(toPlainJson({ isGrantsOnly }));
       else printEscaped(isGrantsOnly ? "on" : "off");
     });
-}
-
-/** Rethrows an error, and names its cause if an agent does not know settings. */
-function explainOlderAgent(cause: unknown): never {
-  if (!isProglogError(cause) || !cause.message.startsWith("Invalid kind")) {
-    throw cause;
-  }
-  throw new ProglogError(
-    cause.code,
-    "Cannot change grants-only: a node runs a version before 0.8.0",
-    { cause },
-  );
 }

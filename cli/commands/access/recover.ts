@@ -37,7 +37,6 @@ import {
 } from "../../options/options.ts";
 import { addDryRunOption, readMode } from "../../shared/plan.ts";
 import { printResult } from "./change.ts";
-import { createLevelRaiseHooks } from "../../shared/connection.ts";
 
 /** A new credential: a token to print, or the files of a certificate. */
 interface NewCredential {
@@ -83,7 +82,6 @@ export function recoverCommand(): AnyCommand {
         tls: await getNodeCertificate(options.tlsCaFile, issuer),
         timeoutMs: options.timeout,
         clusterId: options.clusterId,
-        ...createLevelRaiseHooks({ isDryRun: options.dryRun }),
       });
       const result = await client.access.recover({
         subject,

@@ -254,11 +254,7 @@ async function listOtherSubjects(
     Promise.all([
       access.listHolders({ kind: "cluster" }),
       access.listHolders({ kind: "log", name: DEFAULT_LOG }),
-    ])).catch((error) => {
-      // Agents before 0.8.0 cannot list holders.
-      if (!isProglogError(error, "invalid_argument")) throw error;
-      return [];
-    });
+    ]));
   const holders = listings.flatMap(({ holders }) => holders);
   const sources = new Map(
     holders.map(({ subject }) => [subject, "policy.csv"]),

@@ -2,12 +2,10 @@
  * Decides whether `backup restore --topic` can restore the job IDs, results and schedules
  * of its topics, and describes what it omits. restore_ledger.ts restores them.
  */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { ENTRY_KINDS } from "../../../net/service/ledger/types.ts";
-import { checkFeature } from "./check_selection.ts";
 import type { Backup } from "./ended_jobs.ts";
 import { type LedgerSummary, summarizeLedgers } from "./read_ledger.ts";
 import { listSchedules } from "./restore_ledger.ts";
@@ -21,7 +19,7 @@ export interface LedgerPlan {
 }
 
 /**
- * Examines the ledgers of the selections. If the target cannot take them, the plan omits
+ * Examines the ledgers of the selections. If the caller may not restore them, the plan omits
  * them, or with `requiresLedgers` it rejects with `invalid_argument`.
  */
 export async function planLedgers(
@@ -31,7 +29,9 @@ export async function planLedgers(
 ): Promise<LedgerPlan> {
   const ids = selections.map(({ log }) => log.id);
   const ledgers = await summarizeLedgers(context, ids);
-  const obstacle = checkLedgerSupport(context);
+  const obstacle = context.status === undefined
+    ? "that needs the permission admin"
+    : undefined;
   const notices: string[] = [];
   for (const { log, name } of selections) {
     const summary = ledgers.get(log.id);
@@ -103,15 +103,8 @@ async function mayProduce(
   }
 }
 
-/** Returns the reason why the target cannot take job IDs, results and schedules, if any. */
-function checkLedgerSupport({ status }: SelectionContext): string | undefined {
-  return status === undefined
-    ? "that needs the permission admin"
-    : checkFeature(status, { ...FEATURES.jobStores, name: "their restore" });
-}
-
 /** Reports whether a ledger has job IDs, results or schedules. */
-export function hasJobData(summary: LedgerSummary): boolean {
+function hasJobData(summary: LedgerSummary): boolean {
   const { jobId, outcome, schedule } = ENTRY_KINDS;
   return [jobId, outcome, schedule].some((kind) => summary.kinds.has(kind));
 }

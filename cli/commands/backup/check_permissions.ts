@@ -135,7 +135,7 @@ function* listPermissions(
 function* listReaderPermissions(
   { consumerGroups, queues }: Sections,
   cursor: CursorState,
-  { topic, log: source, omitsQueues, ended }: LogSelection & {
+  { topic, log: source, ended }: LogSelection & {
     readonly topic: string;
   },
 ): Generator<Permission> {
@@ -149,7 +149,7 @@ function* listReaderPermissions(
   // A queue begins as a plain cursor.
   const log = { name: topic };
   yield { action: "consume", resource: { kind: "cursor", name, log } };
-  const queue = omitsQueues ? undefined : queues.get(cursor);
+  const queue = queues.get(cursor);
   if (queue === undefined) return;
   const resource = { kind: "queue", name, log } as const;
   yield { action: "consume", resource };

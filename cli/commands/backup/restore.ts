@@ -15,16 +15,13 @@ import {
   PAUSE_ALL_LABEL,
   PAUSE_LABEL,
 } from "../../../core/cluster/logs/retention_pause.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isLogName, quoteName } from "../../../core/names.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import {
-  checkFeature,
   checkTables,
   findObstacles,
   formatObstacle,
-  listLogFeatures,
   skipObstacles,
   unsupportedError,
 } from "./check_selection.ts";
@@ -55,11 +52,10 @@ import {
 } from "./foreign_letters.ts";
 import { describeFormerOwners } from "./former_owners.ts";
 import { describeLiveOriginals } from "./live_originals.ts";
-import { hasJobData, planLedgers } from "./check_ledgers.ts";
+import { planLedgers } from "./check_ledgers.ts";
 import { isRestorable } from "./restore_queues.ts";
 import { describeMissingStores } from "./stored_jobs.ts";
 import {
-  canPauseRetention,
   createReport,
   forecastBackup,
   formatRetention,
@@ -74,7 +70,8 @@ import {
 import type { ArchiveSource } from "./restore_archive.ts";
 import { isArchiveRestore } from "../../shared/archive_restore.ts";
 import { measureClusterSkewMs } from "../../shared/cluster_time.ts";
-import { previewLevelRaise, withClient } from "../../shared/connection.ts";
+import { checkTargetRelease } from "../../shared/target_release.ts";
+import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
   type ClientOptions,
@@ -156,7 +153,7 @@ function declareRestoreCommand() {
     .addOption(commandLineOnly(
       new Option(
         "--skip-unsupported",
-        "with --topic, skip and name the topics and queues that the cluster cannot hold",
+        "with --topic, skip and name the topics that the cluster cannot hold",
       ),
     ))
     .option(
@@ -383,9 +380,11 @@ async function restoreAll(
     const status = await client.status();
     const nowMs = Date.now() + await measureClusterSkewMs(options);
     const risks = await forecastBackup(input, logs, { status, nowMs });
-    const isPausable = (): boolean => canPauseRetention(status);
     const paused = isDryRun ? undefined : await listPaused(client);
-    return { retention: createReport(risks, { isPausable, paused }), access };
+    return {
+      retention: createReport(risks, { isPausable: () => true, paused }),
+      access,
+    };
   });
   if (options.json) {
     const { backupId, index } = head;
@@ -436,7 +435,7 @@ async function restoreSelected(
   options: ClientOptions,
   input: RestoreInput,
   { names, skipUnsupported, requiresLedgers = false }: {
-    /** Whether to fail, instead of warning, if the target cannot take job IDs and schedules. */
+    /** Whether to fail, instead of warning, if job IDs and schedules cannot be restored. */
     readonly requiresLedgers?: boolean;
     readonly names: readonly LogNameMapping[];
     readonly skipUnsupported: boolean;
@@ -453,6 +452,7 @@ async function restoreSelected(
     options,
     async (client) => {
       const context = { ...input, client, status: await readStatus(client) };
+      if (context.status !== undefined) checkTargetRelease(context.status);
       const requested = await avoidDeniedTrims(
         context,
         addPartitions(contents, namedLogs),
@@ -466,7 +466,6 @@ async function restoreSelected(
       const { selections, stored } = await addJobs(
         context,
         skipObstacles(contents, requested, skipped),
-        { hasStores: !checkFeature(context.status, FEATURES.jobStores) },
       );
       const { ledgers, notices } = await planLedgers(context, selections, {
         requiresLedgers,
@@ -605,18 +604,7 @@ async function runSelection(
   options: RestoreInput & Omit<RestoreLogsOptions, "onRecords">,
 ): Promise<RetentionReport> {
   const { selections, status, isDryRun } = options;
-  if (isDryRun) {
-    await previewResume(options, selections);
-    previewLevelRaise(
-      status,
-      [
-        ...selections.flatMap((selection) =>
-          listLogFeatures(options, selection)
-        ),
-        ...options.ledgers.values().some(hasJobData) ? [FEATURES.ledgers] : [],
-      ],
-    );
-  }
+  if (isDryRun) await previewResume(options, selections);
   const unlisted = new Set<string>();
   const onUnlistedGroup = (id: string): void => void unlisted.add(id);
   const paused = isDryRun ? undefined : await withProgress(

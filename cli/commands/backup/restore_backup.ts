@@ -22,9 +22,9 @@ import { Sections } from "../../../core/cluster/sections.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
+import { checkTargetRelease } from "../../shared/target_release.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import { type BackupContents, readBackupRecords } from "./read_backup.ts";
-import { canPauseRetention } from "./retention_report.ts";
 
 /**
  * Maximum number of logs appended to concurrently. Concurrency lets small logs
@@ -46,7 +46,7 @@ export interface RestoreOptions {
  * Checks that the backup can be restored into the cluster. Returns "unused" for
  * an empty cluster, and "in_progress" if a restore of the same backup has
  * begun. Throws `already_exists` if the cluster is in use, and
- * `invalid_argument` if its version or its pin is below the backup's feature level.
+ * `invalid_argument` if its release is older than the backup's format.
  */
 export async function checkTarget(
   client: ProglogClient,
@@ -67,24 +67,18 @@ export async function checkTarget(
   return "unused";
 }
 
-/**
- * Throws if the cluster cannot reach the level of a backup. The leader checks the
- * versions of the other members when the restore begins.
- */
+/** Throws if the cluster's release cannot apply the state of a backup. */
 async function checkLevel(
   client: ProglogClient,
   requirement: LevelVersion,
 ): Promise<void> {
-  const { featureLevel, version } = await client.status();
-  if (featureLevel === undefined || featureLevel.level >= requirement.level) {
-    return;
-  }
-  if (featureLevel.supportedLevel < requirement.level) {
-    throw new ProglogError(
-      "invalid_argument",
-      `Cannot restore the backup: it has feature level ${requirement.level}, and the target runs version ${version}; run version ${requirement.version} or later, or restore its topics with --topic`,
-    );
-  }
+  const status = await client.status();
+  checkTargetRelease(status);
+  if (status.featureLevel!.supportedLevel >= requirement.level) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot restore the backup: it has feature level ${requirement.level}, and the target runs version ${status.version}; run version ${requirement.version} or later, or restore its topics with --topic`,
+  );
 }
 
 /** Reports whether the cluster has other access than the backup, which a restore keeps. */
@@ -127,12 +121,10 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
   // The restored state replaces the state of the target cluster, so copy the
   // target's internal labels, such as its feature level pin, into it.
   sections.features.resetLabels((await readState(client)).features);
-  if (canPauseRetention(await client.status())) {
-    sections.logs.relabel(
-      DEFAULT_LOG_ID,
-      new Map([[PAUSE_ALL_LABEL, UNCHECKED]]),
-    );
-  }
+  sections.logs.relabel(
+    DEFAULT_LOG_ID,
+    new Map([[PAUSE_ALL_LABEL, UNCHECKED]]),
+  );
   await client.backups.beginRestore({
     backupId,
     state: sections.encode(),

@@ -75,7 +75,6 @@ import {
   foreignRecordError,
   unresumableError,
 } from "./resume_checks.ts";
-import { canPauseRetention } from "./retention_report.ts";
 import type { StoredJobs } from "./stored_jobs.ts";
 
 /** The record that reserves an offset before the start of a log. A compacted log requires its key. */
@@ -84,7 +83,7 @@ const PLACEHOLDER = { key: new Uint8Array(1), value: new Uint8Array(0) };
 const PLACEHOLDERS_PER_APPEND = 10_000;
 /**
  * Maximum number of offsets that are reserved one by one. A log with a higher start skips
- * them, so it allows gaps from then on, which older clients cannot back up.
+ * them, so it allows gaps from then on.
  */
 const PLACEHOLDERS_MAX = 1_000_000;
 /** Maximum number of offsets that one append skips. Offset deltas have 32 bits. */
@@ -100,10 +99,6 @@ export interface LogNameMapping {
 export interface LogSelection {
   readonly log: BackupLog;
   readonly name: string;
-  /** Whether the log is restored without its work queues. Their cursors remain. */
-  readonly omitsQueues?: boolean;
-  /** Whether a Durable Stream is restored as a plain log. */
-  readonly omitsStream?: boolean;
   /** The jobs whose endings the restore repeats. `addJobs` sets it. */
   readonly ended?: EndedJobs;
 }
@@ -226,17 +221,13 @@ async function findFilledLogs(
   return filled;
 }
 
-/**
- * Reads the stored and the ended jobs of the selections, and adds `ended` to
- * each. A dead job can bring its own record only if the target has stores.
- */
+/** Reads the stored and the ended jobs of the selections, and adds `ended` to each. */
 export async function addJobs(
   backup: Pick<RestoreLogsOptions, "disk" | "path" | "contents">,
   selections: readonly LogSelection[],
-  { hasStores }: { readonly hasStores: boolean },
 ): Promise<Pick<RestoreLogsOptions, "selections" | "stored">> {
-  const listQueues = ({ log, omitsQueues }: LogSelection) =>
-    omitsQueues ? [] : backup.contents.sections.queues.listByLog(log.id);
+  const listQueues = ({ log }: LogSelection) =>
+    backup.contents.sections.queues.listByLog(log.id);
   const allQueues = selections.flatMap(listQueues);
   const { stored, ended: allEnded } = await readJobs(backup, allQueues);
   const complete = (selection: LogSelection): LogSelection => {
@@ -247,8 +238,7 @@ export async function addJobs(
     const ended = new Map(queues.map((queue) => [
       queue,
       allEnded.get(queue)!
-        .filter((job) => !keepsLetters || !isDescribedByLetter(job))
-        .map((job) => hasStores ? job : { ...job, record: undefined }),
+        .filter((job) => !keepsLetters || !isDescribedByLetter(job)),
     ]));
     return { ...selection, ended };
   };
@@ -285,7 +275,7 @@ export function getStartOffset(log: BackupLog): number {
 }
 
 /** Reports whether the restored copy of a log must allow gaps between its offsets. */
-export function needsGaps(log: BackupLog): boolean {
+function needsGaps(log: BackupLog): boolean {
   return mayHaveGaps(log) || log.firstOffset > PLACEHOLDERS_MAX;
 }
 
@@ -393,7 +383,6 @@ async function fillLogs(
       sections: contents.sections,
       range,
     });
-    if (selection.omitsQueues) continue;
     const letters = findLetterSelection(options, selection);
     await restoreQueues(client, {
       ...selection,
@@ -405,7 +394,6 @@ async function fillLogs(
     });
   }
   for (const selection of selections) {
-    if (selection.omitsQueues) continue;
     const { sections } = contents;
     await restoreQueueLimits(client, { ...selection, sections });
   }
@@ -557,7 +545,7 @@ async function openRestoreTarget(
   if (position === undefined) {
     throw nameTakenError({ from: log.name, to: name }, info);
   }
-  checkPosition(info, position, log.name);
+  checkPosition(info, position);
   await reserveOffsets(client, info, getStartOffset(log));
   return await CopyTarget.resume({ ...side, info }, position);
 }
@@ -577,11 +565,14 @@ async function reserveOffsets(
       ? 1
       : Math.min(startOffset - next, PLACEHOLDERS_PER_APPEND);
     const records = encodeRecords(Array(count).fill(PLACEHOLDER));
-    await client.produce({ records, count }, {
-      log,
-      expectNextOffset: next,
-      ...(skipCount > 0 && { offsetDeltas: [skipCount] }),
-    });
+    await client.produce(
+      { records, count },
+      {
+        log,
+        expectNextOffset: next,
+        ...(skipCount > 0 && { offsetDeltas: [skipCount] }),
+      },
+    );
     next += skipCount + count;
   }
   if (lowestOffset < startOffset) {
@@ -591,20 +582,15 @@ async function reserveOffsets(
 
 /** Returns the initial labels of a restored log. They pause its retention if they can. */
 export function createLabels(
-  { contents, status }: SelectionContext,
-  { log, omitsStream }: LogSelection,
+  { contents }: Pick<SelectionContext, "contents">,
+  { log }: LogSelection,
 ): Record<string, string> {
   const labels = {
     ...(needsGaps(log) && { [COMPACTION_LABELS.mode]: "off" }),
     ...Object.fromEntries(inheritLabels("restore", log.labels)),
-    ...(!omitsStream &&
-      streamLabels(
-        Object.fromEntries(log.labels),
-        0,
-      )),
+    ...streamLabels(Object.fromEntries(log.labels), 0),
     // Otherwise the record that closes the stream sets this label.
-    ...(!omitsStream &&
-      Number(log.labels.get(CLOSED_LABEL)) <= log.firstOffset &&
+    ...(Number(log.labels.get(CLOSED_LABEL)) <= log.firstOffset &&
       { [CLOSED_LABEL]: log.labels.get(CLOSED_LABEL)! }),
     [positionLabel(toSourceId(contents, log))]: formatPosition({
       nextSourceOffset: log.firstOffset,
@@ -616,7 +602,7 @@ export function createLabels(
   // A closed stream gets one more label with its last record.
   const count = Object.keys(labels).length +
     Number(log.labels.has(CLOSED_LABEL));
-  return canPauseRetention(status) && count < LOG_LABELS_MAX
+  return count < LOG_LABELS_MAX
     ? { ...labels, [PAUSE_LABEL]: UNCHECKED }
     : labels;
 }

@@ -22,8 +22,6 @@ export interface ReaderRestore {
   readonly name: string;
   /** The offsets of the copy. */
   readonly range: OffsetRange;
-  /** Whether the queues are restored as plain cursors. */
-  readonly omitsQueues?: boolean;
   /** Called for a group whose position is restored as a plain cursor. */
   readonly onUnlistedGroup?: ((id: string) => void) | undefined;
 }
@@ -33,12 +31,12 @@ export async function restoreReaders(
   client: ProglogClient,
   restore: ReaderRestore,
 ): Promise<void> {
-  const { sections, log, name, range, omitsQueues } = restore;
+  const { sections, log, name, range } = restore;
   for (const cursor of sections.cursors.values()) {
     if (cursor.logId !== log.id) continue;
     // A queue reports the jobs before its start as skipped, so it starts where the
     // original did. Its progress is imported later.
-    const queue = omitsQueues ? undefined : sections.queues.get(cursor);
+    const queue = sections.queues.get(cursor);
     // The cursor of a Kafka consumer group can be past the end of its log.
     const offset = Math.max(
       Math.min(queue?.store.startOffset ?? cursor.offset, range.endOffset),
@@ -105,11 +103,7 @@ async function importOffset(
     const { results: [result] } = await client.groups.importOffsets({
       groups: [{ name: group.id, owner: group.owner, offsets }],
     });
-    if (result?.error !== "") return false;
-    // An import keeps a position that a member has committed since. Below feature level
-    // 15, it skips a group that is in use, even in a topic in which that has no position.
-    await client.cursors.get({ log: name, cursor: cursor.name });
-    return true;
+    return result?.error === "";
   } catch (error) {
     if (isProglogError(error) && error.outcome !== "unknown") return false;
     throw error;

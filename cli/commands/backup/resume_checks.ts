@@ -12,7 +12,6 @@ import {
   isLostPositionError,
   readPositions,
 } from "../copy/copy_target.ts";
-import { allowsGaps } from "../copy/same_offsets.ts";
 import type { BackupLog } from "./read_backup.ts";
 
 /**
@@ -28,7 +27,7 @@ export async function checkResumable(
   if (info === undefined) return;
   const position = readPositions(info).find((it) => it.source === source);
   if (position === undefined) return;
-  checkPosition(info, position, original.name);
+  checkPosition(info, position);
   // The earlier run has not appended any record after the reserved offsets.
   if (info.nextOffset <= position.endOffset) return;
   const target = await CopyTarget.resume({ ...side, info }, position)
@@ -43,15 +42,7 @@ export async function checkResumable(
 export function checkPosition(
   info: LogInfo,
   position: CopyPosition,
-  originalName: string,
 ): void {
-  if (position.keepsOffsets && !allowsGaps(info)) {
-    throw new ProglogError(
-      "invalid_argument",
-      `Cannot restore the compacted topic "${originalName}": the leader runs a version before 0.4.0`,
-      { details: { kind: "older_agent" } },
-    );
-  }
   if (
     !position.keepsOffsets && position.endOffset !== position.nextSourceOffset
   ) {

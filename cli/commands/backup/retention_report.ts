@@ -1,5 +1,4 @@
 /** Reports what retention would delete at once from restored logs, and whether it is paused. */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import {
   effectiveLimits,
   type RetentionLimits,
@@ -34,14 +33,6 @@ interface Backup {
   readonly disk: BackupDisk;
   readonly path: string;
   readonly contents: BackupContents;
-}
-
-/** Reports whether an agent can pause retention. An agent without a status is assumed to. */
-export function canPauseRetention(
-  status: GetStatusResponse | undefined,
-): boolean {
-  return status === undefined ||
-    (status.featureLevel?.supportedLevel ?? 0) >= FEATURES.recoveryGuards.level;
 }
 
 /**

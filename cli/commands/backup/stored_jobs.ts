@@ -53,7 +53,7 @@ export function describeMissingStores(
         countStoredJobs(store) + store.summary.dead
       } waiting or dead jobs of ${
         describeNamedQueue({ log: sections.logs.name(logId)!, queue: name })
-      }, because a client before 0.9.0 took it`
+      }, because the program that took it did not know them`
     );
 }
 

@@ -227,8 +227,8 @@ async function runWorkload(
 }
 
 /**
- * Returns a line that describes the cluster, such as "measured   3 agents of
- * version 0.2.0, fsync always, TLS".
+ * Returns a line that describes the cluster, such as "measured   3 nodes of
+ * version 1.2.3, fsync always, TLS".
  */
 async function describeSetup(client: ProglogClient): Promise<string> {
   const { version, fsync, tls } = await client.status();
@@ -252,14 +252,21 @@ function failoverCommand(): AnyCommand {
       const result = await withClient(
         options,
         (client) =>
-          withBenchLog(client, cmd, (log) =>
-            benchmarkFailover({
-              client,
-              log,
-              clock: createClock(),
-              scheduler: createScheduler(),
-              onProgress: () => undefined,
-            }, { durationMs: cmd.opts().duration })),
+          withBenchLog(
+            client,
+            cmd,
+            (log) =>
+              benchmarkFailover(
+                {
+                  client,
+                  log,
+                  clock: createClock(),
+                  scheduler: createScheduler(),
+                  onProgress: () => undefined,
+                },
+                { durationMs: cmd.opts().duration },
+              ),
+          ),
       );
       if (options.json) {
         return printJson(toPlainJson({ workload: "failover", ...result }));

@@ -48,7 +48,7 @@ export interface CopyPosition {
   readonly nextSourceOffset: number;
   /** The end offset of the target when the position was stored. */
   readonly endOffset: number;
-  /** The creation time of the source log. Versions before 0.3.0 do not store it. */
+  /** The creation time of the source log. The stored label may lack it. */
   readonly createdMs: number | undefined;
   /** Whether the records have the same offsets in both logs. */
   readonly keepsOffsets: boolean;

@@ -24,10 +24,7 @@ export interface OffsetRecords extends EncodedRecords {
   readonly offsets: readonly number[];
 }
 
-/**
- * Reports whether a log is or was compacted. It does not test the labels, which
- * an agent before 0.4.0 stores without supporting gaps.
- */
+/** Reports whether a log is or was compacted. */
 export function allowsGaps({ compact }: LogInfo): boolean {
   return compact !== undefined;
 }

@@ -11,7 +11,7 @@ type Configs = Readonly<Record<string, string>>;
 const LOG_KEYS: readonly string[] = Object.values(LOG_SETTINGS)
   .flatMap((row) => "kafkaKey" in row ? [row.kafkaKey] : []);
 
-/** The errors with which a permission, a name or an older agent rejects a topic request. */
+/** The errors with which a permission or a name rejects a topic request. */
 const REJECTIONS: readonly ErrorCode[] = [
   "conflict",
   "invalid_argument",

@@ -12,7 +12,7 @@ import { inviteError } from "./survey.ts";
 /**
  * Registers the certificate of an invitation, and returns notes for the operator. With
  * grants, it also creates a missing user. If there is neither a grant nor a user, it
- * changes nothing, so that the feature level does not rise.
+ * changes nothing.
  */
 export async function registerClient(
   { invitation: { name: subject, cert }, grants, connection }: {

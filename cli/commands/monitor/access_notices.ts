@@ -1,6 +1,5 @@
 /** Fetches the leader's warnings about the rules of access, for `status`. */
 import { isProglogError } from "../../../core/errors.ts";
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { ClusterSnapshot } from "../../shared/cluster_snapshot.ts";
@@ -10,11 +9,10 @@ const TIMEOUT_MS = 5_000;
 
 /** Returns the warnings. They do not affect the status of the cluster. */
 export async function listAccessNotices(
-  { leader, featureLevel }: ClusterSnapshot,
+  { leader }: ClusterSnapshot,
   options: ClientOptions,
 ): Promise<readonly string[]> {
-  const hasAccess = (featureLevel?.level ?? 0) >= FEATURES.access.level;
-  if (leader === undefined || !hasAccess) return [];
+  if (leader === undefined) return [];
   const timeoutMs = Math.min(options.timeoutMs, TIMEOUT_MS);
   try {
     const { notes } = await withClient(

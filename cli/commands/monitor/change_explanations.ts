@@ -101,7 +101,7 @@ export function explainReaderChanges(
   ];
 }
 
-/** Describes the reset of a group. Agents of 0.8.0 do not log whether it moved. */
+/** Describes the reset of a group. */
 function describeGroupReset({ name, moved }: Fields): string {
   return moved === false
     ? `a reset did not move group ${name}`
@@ -111,10 +111,8 @@ function describeGroupReset({ name, moved }: Fields): string {
 function describeGroupDeletion(
   { deleted, deletedCount }: Fields,
 ): string | undefined {
-  // Agents of 0.8.0 log only the filter.
-  if (!Array.isArray(deleted)) return "a deletion of groups ran";
   const count = Number(deletedCount);
-  if (count === 0) return undefined;
+  if (count === 0 || !Array.isArray(deleted)) return undefined;
   return count === 1
     ? `group ${deleted[0]} was deleted`
     : `groups ${formatNames(deleted.map(String), count)} were deleted`;
@@ -265,7 +263,7 @@ export function explainSettingChanges(
   return explainCalls(events, SETTING_CHANGES);
 }
 
-/** Describes a pause or a resumption, unless it changed no queue. Agents of 0.8.0 log no count. */
+/** Describes a pause or a resumption, unless it changed no queue. */
 function describePause(
   fields: Fields,
   effect: "paused" | "resumed",

@@ -35,8 +35,8 @@ export function checkElection({ nodes }: ClusterSnapshot): Finding[] {
 
 /**
  * Returns the possible loss that has not been dismissed, if any. A node that lags
- * may not know of a dismissal, and a version before 0.7.0 reports no loss, so the
- * report comes from the newer node that has applied the most entries.
+ * may not know of a dismissal, so the report comes from the node that has applied the
+ * most entries since the last forced election.
  */
 export function findPossibleLoss(
   { nodes }: ClusterSnapshot,

@@ -89,8 +89,7 @@ function findLeaderTerms(events: readonly TimelineEvent[]): LeaderTerm[] {
   for (const { message, fields, timeMs } of events) {
     if (message !== LOG_MESSAGES.leaderChanged) continue;
     const term = Number(fields["term"]);
-    // Before 0.9.0, a sole voter logged its first election without the term.
-    if (Number.isNaN(term) || byTerm.has(term)) continue;
+    if (byTerm.has(term)) continue;
     const leader = names.get(fields["leader_id"]) ?? String(fields["leader"]);
     byTerm.set(term, { term, timeMs, leader });
   }

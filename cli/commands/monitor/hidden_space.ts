@@ -46,8 +46,6 @@ export async function checkHiddenSpace(
       .slice(0, TOPICS_MAX).map(toDiagnosis);
   } catch (error) {
     if (!isProglogError(error)) throw error;
-    // A leader that cannot list topics is too old to have hidden space.
-    if (error.details["kind"] === "older_agent") return [];
     const observation = `hidden space was not checked: ${error.message}`;
     return [{ observation, isNotice: true }];
   }

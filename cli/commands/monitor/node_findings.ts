@@ -93,8 +93,6 @@ function getRemedy(
       }\` and produce again those that you need; then add --delete to dismiss this report`;
     case "late_erasure":
       return "Run `proglog cluster pack`, which shows what blocks the erasure";
-    case "feature_level":
-      return "Upgrade and start all nodes, and remove a pin with `proglog cluster feature-level unpin`";
     case "packing":
       return "Packing resumes automatically when the cause is fixed; until then the segments grow";
     case "throttled":

@@ -97,7 +97,7 @@ async function search(
       if (notice !== undefined) beyondEnd.push(notice);
     }
   } catch (error) {
-    // The time is up, the leader has failed, or the agent is too old to list groups.
+    // The time is up, or the leader has failed.
     if (!isProglogError(error)) throw error;
   }
   return { readers, beyondEnd };

@@ -8,7 +8,7 @@ import { toFindings } from "./node_findings.ts";
 
 /**
  * Returns the storage status of the leader or, without one, of any node. It is
- * undefined if all reachable nodes run a version before 0.4.0.
+ * undefined if no node has reported one.
  */
 export function findClusterStorage(
   { nodes }: ClusterSnapshot,

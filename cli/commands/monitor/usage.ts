@@ -1,5 +1,4 @@
 /** `proglog cluster usage`: shows how full the shared tables are, and who holds their entries. */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import type { EvictionBound } from "../../../core/cluster/tables.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { escapeInvisible } from "../../../core/names.ts";
@@ -57,20 +56,18 @@ export function usageCommand(): AnyCommand {
   return addClientOptions(command).action(async (_, cmd) => {
     const options = readClientOptions(cmd);
     const snapshot = await takeClusterSnapshot(options);
-    const { nodes, featureLevel } = snapshot;
+    const { nodes } = snapshot;
     const tables = listTables(nodes);
     const bounds = listEvictionBounds(nodes);
     const memory = nodes.flatMap(({ status }) => toNodeMemory(status) ?? []);
     if (tables.length === 0) {
       throw new ProglogError(
-        "not_found",
-        "Cannot show the usage: nodes before version 0.6.0 do not report it",
-        { details: { kind: "older_agent" } },
+        "unavailable",
+        "Cannot show the usage: no node has reported it",
       );
     }
     const hasLeader = tables.some(({ node }) => node === "");
-    const hasAccess = (featureLevel?.level ?? 0) >= FEATURES.access.level;
-    const { value: quotas = [], failure } = hasLeader && hasAccess
+    const { value: quotas = [], failure } = hasLeader
       ? await queryLeader(options, snapshot, listQuotas)
       : {};
     if (failure !== undefined) {

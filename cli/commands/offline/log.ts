@@ -230,11 +230,10 @@ interface UpgradeReport extends UpgradeResult {
 }
 
 /**
- * Creates the `repair upgrade` command, which converts a data directory from the
+ * Creates the `proglog repair upgrade` command, which converts a data directory from the
  * legacy format 1 to the current format. The old files are left unchanged, so
  * the older version can still open them.
  */
-/** Creates the `proglog repair upgrade` command. */
 export function upgradeCommand(): AnyCommand {
   return declareUpgradeCommand().action(upgrade);
 }

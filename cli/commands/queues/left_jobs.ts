@@ -13,9 +13,6 @@ import {
   type NamedQueue,
 } from "../../shared/queue_names.ts";
 
-/** The end of the reason with which an agent before 0.9.0 skips a job in transition. */
-const TRY_AGAIN = "try again";
-
 /** The selected jobs of one log, or of one topic if they have IDs. */
 export type LogSelection = (JobSelection | ByIds<JobSelection>) & {
   readonly log: string;
@@ -38,10 +35,7 @@ export async function classifySkipped(
   }
   return Object.groupBy(
     skipped,
-    ({ offset, reason }) =>
-      remaining.has(offset) || reason.endsWith(TRY_AGAIN)
-        ? "failed"
-        : "overtaken",
+    ({ offset }) => remaining.has(offset) ? "failed" : "overtaken",
   );
 }
 

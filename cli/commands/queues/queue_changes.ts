@@ -363,7 +363,7 @@ async function selectJobs(
   jobs.sort((a, b) => a.offset - b.offset);
   const offsets = jobs.map(({ offset }) => offset);
   const letters = jobs.flatMap(({ letter }) => letter ?? []);
-  // Agents before 0.9.0 find a dead job faster by its letter, but not every job has one.
+  // A letter spares the leader the lookups by offset, but not every dead job has one.
   const isLetter = state === "dead" && letters.length === offsets.length;
   return { log, queue, offsets: isLetter ? letters : offsets, isLetter, state };
 }

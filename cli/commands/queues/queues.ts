@@ -17,7 +17,6 @@ import type {
   ProglogClient,
   QueueInfo,
 } from "../../../net/client/mod.ts";
-import { olderLeaderError } from "../../../net/client/topics.ts";
 import { isTerminal, outputWidth } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
 import { warnOfIncompleteRestores } from "../../shared/incomplete_restores.ts";
@@ -239,10 +238,11 @@ function showCommand(): AnyCommand {
         const { queue } = first;
         const stored = id === undefined
           ? await client.queues.job({ log: first.log, queue, offset, isLetter })
-          : await waitForJob(client, { log: selection.name, queue, id }, {
-            waitMs: wait ?? 0,
-            timeoutMs: options.timeoutMs,
-          });
+          : await waitForJob(
+            client,
+            { log: selection.name, queue, id },
+            { waitMs: wait ?? 0, timeoutMs: options.timeoutMs },
+          );
         const job = (await decode([stored], { log: first.log }))[0]!;
         const info = queues.find(({ log }) => log === job.log) ?? first;
         if (["ready", "blocked", "retrying"].includes(job.state)) {
@@ -324,17 +324,7 @@ async function waitForJob(
   for (let isResumed = false;; isResumed = true) {
     const leftMs = Math.max(0, deadlineMs - performance.now());
     const pollMs = Math.ceil(Math.min(leftMs, timeoutMs / 2, POLL_WAIT_MAX_MS));
-    const job = await queues.job({ ...lookup, waitMs: pollMs, isResumed })
-      .catch(
-        (error) => {
-          // An older agent ignores the ID, and fails if there is no job at offset 0.
-          const isOlderAgent = isProglogError(error, "not_found") &&
-            "offset" in error.details && !("kind" in error.details);
-          throw isOlderAgent
-            ? olderLeaderError("find a job by its ID", "0.8.0")
-            : error;
-        },
-      );
+    const job = await queues.job({ ...lookup, waitMs: pollMs, isResumed });
     if (!isOpen(job) || performance.now() >= deadlineMs) return job;
   }
 }

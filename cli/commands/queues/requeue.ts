@@ -1,20 +1,6 @@
-/**
- * `proglog work LOG --requeue`: runs the dead jobs of a log's queues again.
- * The leader normally does this. Agents of version 0.2.0 cannot, so the client
- * then does it, and tracks its progress in the same cursor as the leader would.
- */
-import {
-  DEAD_LETTER_LOG_SUFFIX,
-  deadLetterLogName,
-  REQUEUE_CURSOR,
-} from "../../../core/cluster/queues/dead_letter_log.ts";
-import { isProglogError } from "../../../core/errors.ts";
-import { decodeLetterHead } from "../../../core/log/record/dead_letter.ts";
-import type {
-  Producer,
-  ProglogClient,
-  RequeuedLetters,
-} from "../../../net/client/mod.ts";
+/** `proglog work TOPIC --requeue`: runs the dead jobs of a topic's queues again. */
+import { deadLetterLogName } from "../../../core/cluster/queues/dead_letter_log.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
 import { formatCount } from "../../shared/queue_table.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { formatRecordCount } from "../../text/units.ts";
@@ -43,7 +29,7 @@ export async function requeue(
 ): Promise<RequeueReport> {
   const report: RequeueReport = { counts: new Map(), problems: [] };
   for (const log of logs) {
-    const { requeued, skipped } = await requeueLetters(client, log);
+    const { requeued, skipped } = await client.queues.requeue(log);
     for (const [target, count] of Object.entries(requeued)) {
       addCount(report, target, count);
     }
@@ -78,20 +64,6 @@ function addCount({ counts }: RequeueReport, log: string, count: number): void {
   if (count > 0) counts.set(log, (counts.get(log) ?? 0) + count);
 }
 
-async function requeueLetters(
-  client: ProglogClient,
-  log: string,
-): Promise<RequeuedLetters> {
-  try {
-    return await client.queues.requeue(log);
-  } catch (error) {
-    const isOlderAgent = isProglogError(error) &&
-      error.details["kind"] === "older_agent";
-    if (!isOlderAgent) throw error;
-    return await requeueInClient(client, await findDeadLetterLog(client, log));
-  }
-}
-
 /** Retries the dead jobs that have no letter, such as those of a share group. */
 async function retryWithoutLetters(
   { queues }: ProglogClient,
@@ -114,62 +86,4 @@ async function retryWithoutLetters(
       describeNamedQueue(info)
     }; job ${first.offset}: ${first.reason}`,
   );
-}
-
-async function findDeadLetterLog(
-  client: ProglogClient,
-  log: string,
-): Promise<string> {
-  if (log.endsWith(DEAD_LETTER_LOG_SUFFIX)) return log;
-  const prefix = deadLetterLogName(log);
-  for await (const { name } of client.logs.list({ prefix })) {
-    if (name === prefix) return name;
-  }
-  return log;
-}
-
-/**
- * Requeues dead letters on the client side. A letter that is in flight when
- * this process is killed may be requeued twice.
- */
-async function requeueInClient(
-  client: ProglogClient,
-  log: string,
-): Promise<RequeuedLetters> {
-  const { nextOffset: endOffset } = await client.logs.describe(log);
-  const counts = new Map<string, number>();
-  const producers = new Map<string, Producer>();
-  const completion = new AbortController();
-  let skipped = 0;
-  await using records = client.subscribe({
-    log,
-    cursor: REQUEUE_CURSOR,
-    signal: completion.signal,
-    onLease: ({ nextOffset }) => {
-      if (nextOffset >= endOffset) completion.abort();
-    },
-  });
-  for await (const record of records) {
-    const { value, key, headers, type, timestampMs, flags = 0 } = record;
-    const letter = decodeLetterHead({
-      value,
-      key,
-      headers,
-      type,
-      timestampMs,
-      flags,
-    });
-    if (letter?.job === undefined) {
-      skipped += 1;
-    } else {
-      const producer = producers.get(letter.log) ??
-        client.producer({ log: letter.log });
-      producers.set(letter.log, producer);
-      await producer.send(letter.job);
-      counts.set(letter.log, (counts.get(letter.log) ?? 0) + 1);
-    }
-    record.ack();
-    if (record.offset + 1 >= endOffset) break;
-  }
-  return { requeued: Object.fromEntries(counts), skipped };
 }

@@ -234,7 +234,7 @@ async function work(
       });
       return await withEncoder(client, found, { ...options, schemas });
     });
-  // This fails on an older agent, which would drop the results.
+  // A worker that stores results opens its queues as `jobQueue` does, with their topics.
   if (storesResults) {
     for (const topic of [source.name, ...fallbackTopics]) {
       await prepare(async (client) => {

@@ -184,9 +184,9 @@ interface Tombstone extends Pick<LogRecord, "offset" | "appendTimeMs"> {
   readonly error: ProglogError;
 }
 
-/** Reads a tombstone from an error. Agents before 0.9.0 omit its time, so it counts as oldest. */
+/** Reads a tombstone from an error. */
 function toTombstone(error: ProglogError): Tombstone {
-  const { offset, append_time_ms: appendTimeMs = 0 } = error.details;
+  const { offset, append_time_ms: appendTimeMs } = error.details;
   return { offset: Number(offset), appendTimeMs: Number(appendTimeMs), error };
 }
 

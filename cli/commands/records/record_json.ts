@@ -22,9 +22,7 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Configures `JsonRecordParser`. */
 export interface JsonRecordParserOptions {
-  /**
-   * Whether "value" and "key" are base64, as builds before 0.1.0 printed them.
-   */
+  /** Whether "value" and "key" are base64, as in the JSON API. */
   readonly isBase64?: boolean;
   /**
    * Called for input that is valid but probably a mistake, once for each kind
@@ -174,7 +172,7 @@ export class JsonRecordParser {
   }
 
   /**
-   * Warns once if the input looks like the output of a build before 0.1.0:
+   * Warns once if the input looks like records of the JSON API:
    * base64 values and no append_time_ms.
    */
   #warnIfBase64(fields: Fields, { line }: InputLocation): void {

@@ -160,7 +160,7 @@ async function verifyServers(
 
 /**
  * Throws `unavailable` if a server's peer certificate is from none of the CAs in `ca`. A
- * handshake shows only its server certificate. Agents before 0.9.0 do not report the CA.
+ * handshake shows only its server certificate.
  */
 async function verifyPeerCertificates(
   command: ClientCommand,

@@ -120,7 +120,7 @@ async function mayHaveResults(options: ClientOptions): Promise<boolean> {
     return (await withClient(options, listHiddenSpace)).length > 0;
   } catch (error) {
     if (!isProglogError(error)) throw error;
-    return error.details["kind"] !== "older_agent";
+    return true;
   }
 }
 

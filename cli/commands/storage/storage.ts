@@ -1,5 +1,4 @@
 /** `proglog backup enable` and `proglog backup set`: configure the archive and erasure. */
-import { FEATURES } from "../../../core/cluster/features/feature_levels.ts";
 import { parseStorageSettings } from "../../../core/cluster/storage/storage_settings.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { StorageSettings } from "../../../net/client/mod.ts";
@@ -18,7 +17,7 @@ import {
   type ClusterSnapshot,
   takeClusterSnapshot,
 } from "../../shared/cluster_snapshot.ts";
-import { previewLevelRaise, withClient } from "../../shared/connection.ts";
+import { withClient } from "../../shared/connection.ts";
 import {
   addDryRunOption,
   addPlanOptions,
@@ -154,7 +153,6 @@ async function previewSettings(
 ): Promise<void> {
   const snapshot = await takeClusterSnapshot(options);
   const storage = requireClusterStorage(snapshot);
-  previewLevelRaise(snapshot, [FEATURES.packs]);
   const settings = { ...storage.settings, ...change };
   const lostHistory = findLostHistory(snapshot, change);
   if (options.json) {

@@ -73,9 +73,8 @@ export function requireClusterStorage(
   const storage = findClusterStorage(snapshot);
   if (storage !== undefined) return storage;
   throw new ProglogError(
-    "not_found",
-    "Cannot show the storage: the nodes run a version before 0.4.0",
-    { details: { kind: "older_agent" } },
+    "unavailable",
+    "Cannot show the storage: no node has reported it",
   );
 }
 

@@ -5,7 +5,6 @@
 import { errorMessage } from "./format.ts";
 import type { Batch } from "./messages.ts";
 import { checkSession, toUrl } from "./session.ts";
-import { FEATURE_LEVEL_MAX } from "../../../core/call_headers.ts";
 
 /** The `google.rpc.ErrorInfo` of a failed call. */
 interface ErrorInfo {
@@ -32,8 +31,6 @@ interface CallOptions {
    */
   readonly node?: string;
   readonly signal?: AbortSignal;
-  /** Whether the user has agreed that the call raises the feature level. */
-  readonly mayRaiseLevel?: boolean;
 }
 
 /** Sends a request to the console server. A network failure is no `CallError`. */
@@ -54,7 +51,6 @@ function post(method: string, request: object, options: CallOptions) {
     headers: {
       "content-type": "application/json",
       ...(options.node === undefined ? {} : { "proglog-node": options.node }),
-      ...(options.mayRaiseLevel ? {} : { [FEATURE_LEVEL_MAX]: "0" }),
     },
     signal: options.signal ?? null,
   });
@@ -84,10 +80,7 @@ async function runInTurn(start: () => Promise<Response>): Promise<Response> {
   }
 }
 
-/**
- * Makes a unary call and returns the response. Throws a `CallError` if the call
- * fails. The user must confirm a call that raises the feature level.
- */
+/** Makes a unary call and returns the response. Throws a `CallError` if the call fails. */
 export async function call<Result>(
   method: string,
   request: object = {},
@@ -97,12 +90,7 @@ export async function call<Result>(
   const needsLeader = options.node === undefined && method !== GET_SERVERS;
   const response = await (needsLeader ? runInTurn(start) : start());
   if (response.ok) return await response.json();
-  const error = await readError(response);
-  const raise = LEVEL_RAISE_PATTERN.exec(error.message)?.[1];
-  if (raise === undefined || !confirm(`This change ${raise}. Continue?`)) {
-    throw error;
-  }
-  return await call(method, request, { ...options, mayRaiseLevel: true });
+  throw await readError(response);
 }
 
 /** Like `call`, for a change. Its error says if the change may have been made. */
@@ -126,10 +114,6 @@ export async function callChange<Result>(
   }
 }
 
-/** Matches the error for a call that would raise the feature level, and its description. */
-const LEVEL_RAISE_PATTERN =
-  /^Cannot run the request without confirmation: it (.+)/;
-
 /** Returns the items of all pages of a listing. `field` is the name of their list. */
 export async function listAll<Item>(
   method: string,
@@ -148,14 +132,6 @@ export async function listAll<Item>(
   }
 }
 
-/** Matches the error with which the proxy reports a call that an agent lacks. */
-const UNKNOWN_CALL_PATTERN =
-  /^The (?:agent|node) does not have the call \S+\.(Topics|Groups|Access)\//;
-
-/** The message for a call or a field that the agents do not have yet. */
-export const OLDER_AGENT_MESSAGE =
-  "Cannot show this page: a node runs an older version than the console. Upgrade all nodes.";
-
 async function readError(response: Response): Promise<Error> {
   if (response.status === 401) await checkSession();
   const text = await response.text();
@@ -163,12 +139,7 @@ async function readError(response: Response): Promise<Error> {
     const { code, message, details = [] } = JSON.parse(text);
     const info = (details as { type: string; debug?: ErrorInfo }[])
       .find(({ type }) => type === "google.rpc.ErrorInfo")?.debug;
-    const isUnknownCall = UNKNOWN_CALL_PATTERN.test(message);
-    return new CallError(
-      code,
-      isUnknownCall ? OLDER_AGENT_MESSAGE : message,
-      info,
-    );
+    return new CallError(code, message, info);
   } catch (_) {
     return toHttpError(response, text.trim());
   }

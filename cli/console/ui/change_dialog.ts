@@ -214,16 +214,10 @@ function isPlanChanged(error: unknown): error is CallError {
 
 async function toPreview(
   dryRun: Promise<Result>,
-  { renderResult, onPreviewError }: Props,
+  { onPreviewError }: Props,
 ): Promise<Preview> {
   try {
-    const result = await dryRun;
-    return result.plan === undefined && renderResult === undefined
-      ? {
-        kind: "failed",
-        message: "This node's version does not support previews",
-      }
-      : { kind: "done", result };
+    return { kind: "done", result: await dryRun };
   } catch (error) {
     onPreviewError?.(error);
     return { kind: "failed", message: errorMessage(error) };

@@ -19,7 +19,7 @@ type ListedKind = "log" | "group" | "cursor" | "queue" | "transaction";
 
 /**
  * The permissions that the user lacks for a complete listing. It is undefined until the
- * cluster has answered, and for nodes before 0.9.0.
+ * cluster has answered.
  */
 export type MissingPermissions = readonly string[] | undefined;
 

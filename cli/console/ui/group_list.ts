@@ -10,7 +10,6 @@ import {
 } from "./lag.ts";
 import type { Group } from "./messages.ts";
 import { type PollState, usePolling } from "./polling.ts";
-import { isUnsupportedCallError } from "./queue_list.ts";
 
 const POLL_INTERVAL_MS = 3_000;
 /** Maximum number of samples of the lag, which cover one hour. */
@@ -31,15 +30,11 @@ export interface TrackedGroup {
   readonly samples: readonly LagSample[];
 }
 
-/** Fetches the groups of one topic, or of all. Nodes without groups have none. */
-export async function listGroups(topic: string): Promise<Group[]> {
-  try {
-    const request = { filter: { topic } };
-    return await listAll<Group>("proglog.v1.Groups/List", "groups", request);
-  } catch (error) {
-    if (isUnsupportedCallError(error)) return [];
-    throw error;
-  }
+/** Fetches the groups of one topic, or of all. */
+export function listGroups(topic: string): Promise<Group[]> {
+  return listAll<Group>("proglog.v1.Groups/List", "groups", {
+    filter: { topic },
+  });
 }
 
 /**

@@ -135,7 +135,7 @@ function getPartitionLag(
   topic: Group["topics"][number],
   partition: GroupPartition,
 ): LagTotals {
-  // Agents before 0.7.0 do not say which partitions they count.
+  // The lag of an uncommitted partition is missing if its records are unreadable.
   const isUncommitted = topic.uncommittedLag === undefined
     ? topic.uncommittedCount > 0 && partition.committedOffset === undefined
     : partition.uncommittedLag !== undefined;
@@ -165,11 +165,10 @@ function renderTopics({ topics }: Group) {
 }
 
 function renderMembers({ members }: Group) {
-  const renderName = (member: GroupMember) =>
-    html`
-      <strong title=${member.id}>${formatMember(member)}</strong>
-      <small class="phone">${formatHost(member)}</small>
-    `;
+  const renderName = (member: GroupMember) => html`
+    <strong title=${member.id}>${formatMember(member)}</strong>
+    <small class="phone">${formatHost(member)}</small>
+  `;
   const renderAssignments = ({ assignments }: GroupMember) =>
     assignments.length === 0
       ? "none"

@@ -1,7 +1,7 @@
 /** API calls that list, retry and discard the jobs of a work queue. */
 import { call, callChange, isDenied } from "./api.ts";
 import type { Job, JobChanges, LogInfo, Queue, Schedule } from "./messages.ts";
-import { isUnsupportedCallError, type Tab } from "./queue_list.ts";
+import type { Tab } from "./queue_list.ts";
 
 /** Identifies a queue by its log and its name. */
 export type QueueName = Pick<Queue, "log" | "name">;
@@ -134,18 +134,14 @@ export async function getLogId({ log }: QueueName): Promise<LogInfo["id"]> {
 
 /** Fetches the job with an ID, which may be in any partition of the queue's topic. */
 export async function findJob(queue: Queue, id: string): Promise<Job> {
-  // An agent without schedules would ignore the ID and return job 0.
-  if (await listSchedules(queue.topic) === undefined) {
-    throw new Error("Cannot find a job by ID: the node is older than 0.8.0");
-  }
   const request = { log: queue.topic, queue: queue.name, id };
   return await call<Job>("proglog.v1.Queues/GetJob", request);
 }
 
-/** Fetches the schedules of a topic. Returns undefined if the node is too old. */
+/** Fetches the schedules of a topic. A deleted topic has none. */
 export async function listSchedules(
   topic: string,
-): Promise<readonly Schedule[] | undefined> {
+): Promise<readonly Schedule[]> {
   try {
     const { schedules } = await call<{ schedules: Schedule[] }>(
       "proglog.v1.Queues/ListSchedules",
@@ -153,7 +149,7 @@ export async function listSchedules(
     );
     return schedules;
   } catch (error) {
-    if (isUnsupportedCallError(error)) return undefined;
+    if (error instanceof CallError && error.code === "not_found") return [];
     throw error;
   }
 }
@@ -200,7 +196,7 @@ export async function selectAllJobs(
     }
     page = jobPage.nextPage;
   } while (page !== "");
-  // Agents before 0.9.0 find a dead job faster by its letter, but not every job has one.
+  // A letter spares the leader the lookups by offset, but not every dead job has one.
   const isLetter = tab === "dead" && letters.length === offsets.length;
   const state = JOB_STATE_BY_TAB[tab];
   return { offsets: isLetter ? letters : offsets, isLetter, state };

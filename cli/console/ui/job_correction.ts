@@ -123,11 +123,8 @@ export async function correctJob(
 ): Promise<void> {
   const selection = { log, logId, queue, ...toJobSelection(job) };
   const retry = { ...selection, state: DEAD, value };
-  // An older agent would ignore the value, and run the job with its former one.
-  const dryRun = { ...retry, dryRun: true };
-  if (!(await call<JobChanges>(RETRY_METHOD, dryRun)).acceptsValue) {
-    throw new Error("Cannot correct the value: the node is older than 0.9.0");
-  }
+  // A value that the leader rejects must not leave the job discarded.
+  await call(RETRY_METHOD, { ...retry, dryRun: true });
   if (job.state === DEAD) return await retryDeadJob(retry);
   // The reason of the discard replaces that of the last failure.
   const discard = {

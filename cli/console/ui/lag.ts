@@ -40,8 +40,9 @@ export interface LagTotals {
 /** The lag of a group in a topic or a partition. */
 interface GroupProgress {
   readonly lag?: Lag | undefined;
-  /** The number of partitions without a commit. Agents before 0.7.0 report no lag for them. */
+  /** The number of partitions without a commit. */
   readonly uncommittedCount: number;
+  /** Their worst-case lag. It is missing if the records of one are unreadable. */
   readonly uncommittedLag?: Lag | undefined;
 }
 

@@ -21,7 +21,6 @@ import { type PollState, usePolling } from "./polling.ts";
 import { Sparkline } from "./sparkline.ts";
 import { html } from "./view.ts";
 import {
-  containsText,
   formatBytes,
   formatCount,
   formatHiddenBytes,
@@ -56,8 +55,6 @@ export interface LogListing extends LogsSnapshot {
   readonly hasMore: boolean;
   /** The partitions of each topic. They are listed only if a restore or a copy has written one. */
   readonly partitions: ReadonlyMap<string, readonly LogInfo[]>;
-  /** Whether the search matched only prefixes, because the agent is older than 0.7.0. */
-  readonly isPrefixSearch: boolean;
 }
 
 /** Polls the logs that match a query. */
@@ -66,24 +63,18 @@ export function useLogs(
 ): PollState<LogListing> {
   const snapshot = useRef<LogsSnapshot>(undefined);
   const serverOrder = SERVER_ORDERS[order];
-  const list = (filter: object) =>
+  const list = () =>
     call<{ logs: LogInfo[]; nextPage: string; omittedCount?: number }>(
       "proglog.v1.Logs/List",
       {
-        ...filter,
+        contains: search,
         limit: limit + 1,
         order: serverOrder,
         mergePartitions: true,
       },
     );
   const load = async () => {
-    const response = await list({ contains: search });
-    const isPrefixSearch = response.logs.some(({ name }) =>
-      !containsText(name, search)
-    );
-    const { logs, nextPage, omittedCount = 0 } = isPrefixSearch
-      ? await list({ prefix: search })
-      : response;
+    const { logs, nextPage, omittedCount = 0 } = await list();
     const pollResult = { logs: logs.slice(0, limit), atMs: Date.now() };
     snapshot.current = createSnapshot(snapshot.current, pollResult);
     const hasMore = logs.length > limit || nextPage !== "" || omittedCount > 0;
@@ -95,7 +86,7 @@ export function useLogs(
       needsPartitions ? await listPartitions({ contains: search }) : [],
       ({ name, topic }) => topic ?? name,
     );
-    return { ...snapshot.current, hasMore, isPrefixSearch, partitions };
+    return { ...snapshot.current, hasMore, partitions };
   };
   return usePolling(load, POLL_INTERVAL_MS, [search, limit, serverOrder]);
 }
@@ -114,29 +105,30 @@ interface Props {
 export function LogTable(
   { snapshot, order, onOrderChange, rowsMax, defaults, footer }: Props,
 ) {
-  const renderHeader = (column: LogOrder, name: string, className = "number") =>
-    html`
-      <th class=${className}
-        aria-sort=${column !== order
-          ? "none"
-          : column === "name"
-          ? "ascending"
-          : "descending"}><button class="sort" onClick=${() =>
-          onOrderChange(column)}>${name}</button></th>
-    `;
+  const renderHeader = (
+    column: LogOrder,
+    name: string,
+    className = "number",
+  ) => html`
+    <th class=${className}
+      aria-sort=${column !== order
+        ? "none"
+        : column === "name"
+        ? "ascending"
+        : "descending"}><button class="sort" onClick=${() =>
+        onOrderChange(column)}>${name}</button></th>
+  `;
   // Memoize the rows: there can be hundreds, and the page is rendered again on
   // every cluster poll.
   const rows = useMemo(
     () =>
-      sortLogs(snapshot, order).slice(0, rowsMax).map((log) =>
-        html`
-          <${LogRow} key=${log.name} log=${log}
-            defaults=${defaults} partitions=${snapshot.partitions.get(
-              log.name,
-            ) ?? []}
-            rates=${snapshot.rates.get(log.name) ?? []} />
-        `
-      ),
+      sortLogs(snapshot, order).slice(0, rowsMax).map((log) => html`
+        <${LogRow} key=${log.name} log=${log}
+          defaults=${defaults} partitions=${snapshot.partitions.get(
+            log.name,
+          ) ?? []}
+          rates=${snapshot.rates.get(log.name) ?? []} />
+      `),
     [snapshot, order, rowsMax, defaults?.retentionBytes, defaults?.retentionMs],
   );
   return html`

@@ -9,7 +9,7 @@ import {
   findStuckQueues,
   type QueueSample,
 } from "../../shared/stuck_queues.ts";
-import { call, CallError } from "./api.ts";
+import { call } from "./api.ts";
 import { compareNames, formatCount, pluralize } from "./format.ts";
 import type { Queue } from "./messages.ts";
 import { type PartitionResolver, useResolver } from "./partitions.ts";
@@ -70,24 +70,13 @@ function toSample(queue: Queue): QueueSample {
 export async function listQueues(
   resolver: PartitionResolver,
 ): Promise<Queue[]> {
-  try {
-    const { queues } = await call<{ queues: Queue[] }>(
-      "proglog.v1.Queues/ListQueues",
-    );
-    return (await resolver.addPartitions(queues)).sort((a, b) =>
-      compareNames(identifyQueue(a), identifyQueue(b)) ||
-      a.partition - b.partition
-    );
-  } catch (error) {
-    if (isUnsupportedCallError(error)) return [];
-    throw error;
-  }
-}
-
-/** Reports whether a call failed because the agent does not have its method. */
-export function isUnsupportedCallError(error: unknown): boolean {
-  return error instanceof CallError &&
-    ["not_found", "unimplemented"].includes(error.code);
+  const { queues } = await call<{ queues: Queue[] }>(
+    "proglog.v1.Queues/ListQueues",
+  );
+  return (await resolver.addPartitions(queues)).sort((a, b) =>
+    compareNames(identifyQueue(a), identifyQueue(b)) ||
+    a.partition - b.partition
+  );
 }
 
 /**
@@ -106,12 +95,9 @@ export function formatJobLink(queue: Queue, id: string): string {
   return `${formatQueueLink(queue)}:id:${encodeURIComponent(id)}`;
 }
 
-/**
- * Returns the number of dead jobs that have been neither retried nor discarded. An
- * older node reports only the total.
- */
-export function countDeadJobs({ deadLetters, dead }: Queue): number {
-  return Number(deadLetters ?? dead);
+/** Returns the number of dead jobs that have been neither retried nor discarded. */
+export function countDeadJobs({ deadLetters }: Queue): number {
+  return Number(deadLetters ?? 0);
 }
 
 /**

@@ -77,7 +77,7 @@ export function findProblems(queue: Queue): Problem[] {
       kind: "at_limit",
       text: "is at its limit of delayed, failed and blocked jobs",
       remedy:
-        "Later jobs wait. Start a worker, and raise the feature level to 15 so that waiting jobs move to disk.",
+        "Later jobs wait. Start a worker, so that waiting jobs move to disk.",
       target: "open",
     },
     !isPaused && !isStalled && !isRateLimited && ageMs > JOB_AGE_MAX_MS && {

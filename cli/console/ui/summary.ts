@@ -65,7 +65,7 @@ export function summarizeCluster(
   ];
 }
 
-/** Returns the summary items for packs and the archive. Old servers report none. */
+/** Returns the summary items for packs and the archive. */
 function summarizeStorage(nodes: readonly NodeStatus[]): SummaryItem[] {
   const storages = nodes.flatMap(({ storage }) => storage ?? []);
   const storage = storages.find(({ isCurrent }) => isCurrent) ?? storages[0];
@@ -117,11 +117,7 @@ function summarizeBackup(
   return { name: "Backup", text, isUrgent: error !== "" };
 }
 
-/**
- * Returns the summary item for the feature level, which determines the features
- * that are enabled in the cluster. Returns an empty list for servers before
- * 0.3.0, which do not report a level.
- */
+/** Returns the summary item for the feature level and its pin, if a node has reported them. */
 function summarizeFeatureLevel(nodes: readonly NodeStatus[]): SummaryItem[] {
   const [reportedLevel] = nodes.flatMap(({ featureLevel }) =>
     featureLevel ?? []

@@ -1,6 +1,6 @@
 /** The page of one topic: its records, partitions, consumer groups and settings. */
 import { useState } from "preact/hooks";
-import { call, OLDER_AGENT_MESSAGE } from "./api.ts";
+import { call } from "./api.ts";
 import {
   formatBytes,
   formatCount,
@@ -120,7 +120,6 @@ async function loadTopic(
   request: { readonly name: string; readonly includePartitions: boolean },
 ): Promise<TopicState> {
   const topic = await call<Topic>("proglog.v1.Topics/Describe", request);
-  if (!topic.hasTotals) throw new Error(OLDER_AGENT_MESSAGE);
   const { name } = topic;
   const log = await call<LogInfo>("proglog.v1.Logs/Describe", { name });
   const logs = request.includePartitions && isRestoredOrCopied(log)

@@ -54,8 +54,6 @@ export function TopicsView({ defaults }: Props) {
     ${renderPollStatus({ data: snapshot, failure })}
     ${renderFilterNotice(missing)}
     ${renderRestoreNotices(snapshot?.logs ?? [])}
-    ${snapshot?.isPrefixSearch &&
-      html`<p class="notice info">Nodes before 0.7.0 match only the start of a name.</p>`}
     ${snapshot?.logs.length === 0
       ? html`
         <div class="card empty">

@@ -155,7 +155,7 @@ Deno.test("describeLoss() never reports an unknown lag as safe", () => {
   });
   assert.deepEqual(describe(expiring), ["bad", "possibly in 14 min"]);
   assert.deepEqual(describe(createLag({})), ["warn", "unknown"]);
-  assert.deepEqual(describe(), ["warn", "unknown"], "an older agent");
+  assert.deepEqual(describe(), ["warn", "unknown"], "unreadable records");
   assert.deepEqual(describeLoss(sumGroupLags([])), ["warn", "unknown"]);
 });
 

@@ -437,7 +437,7 @@ Deno.test("applySettings() rejects unexpanded shell syntax and suggests the corr
   );
 });
 
-Deno.test("applySettings() accepts an unexpanded path that version 0.1.0 has created", () => {
+Deno.test("applySettings() accepts an unexpanded path that exists", () => {
   const parent = Deno.makeTempDirSync();
   const path = `${parent}/\${HOME}/data`;
   Deno.mkdirSync(path, { recursive: true });

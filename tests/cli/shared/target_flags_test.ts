@@ -15,8 +15,8 @@ Deno.test("addTargetFlags() puts the flags before the arguments of each command"
     "`proglog consume a | proglog produce b`":
       "`proglog consume C I a | proglog produce C I b`",
     "`proglog access grants-only on`": "`proglog access grants-only C on`",
-    "`proglog cluster feature-level raise`":
-      "`proglog cluster feature-level raise C I`",
+    "`proglog cluster feature-level unpin`":
+      "`proglog cluster feature-level unpin C I`",
     "`proglog queues --topic a`": "`proglog queues --topic a`",
     "`proglog repair verify DIR`": "`proglog repair verify DIR`",
   };

@@ -54,8 +54,8 @@ export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
   }),
   mutant("file_restore_pauses_no_retention", COMMANDS, {
     file: "cli/commands/backup/restore_backup.ts",
-    find: "canPauseRetention(await client.status())",
-    replace: "false",
+    find: "new Map([[PAUSE_ALL_LABEL, UNCHECKED]])",
+    replace: "new Map()",
   }),
   mutant("restored_stream_expires_at_once", COMMANDS, {
     file: "net/service/logs/live_logs.ts",

@@ -39,9 +39,6 @@ const UNCOMMITTED =
 /** The remedy for a group that the source lists, but does not describe to this user. */
 export const GRANT_GROUP =
   ". It may read any topic, so it blocks all. Grant Describe on the group";
-/** The problem of a used group whose missing offsets an agent before 0.9.0 refuses. */
-export const OLD_AGENT =
-  "Cannot add offsets to a group that is in use: upgrade the nodes to 0.9.0, or set the offsets with `proglog groups reset`";
 
 /** Returns a notice if a share group may read a selected topic. */
 export function describeShareGroup(

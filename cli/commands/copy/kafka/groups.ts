@@ -40,7 +40,6 @@ import {
   DIVERGED,
   GRANT_GROUP,
   IN_TRANSACTION,
-  OLD_AGENT,
   STILL_RUNNING,
   STREAMS_PROTOCOL,
 } from "./group_messages.ts";
@@ -434,16 +433,13 @@ async function importGroups(
   try {
     const { results } = await clusters.target.groups
       .importOffsets({ groups: requests, dryRun: isDryRun });
-    return await Promise.all(results.map((result, index) => {
-      const [{ name }, offsets] = [groups[index]!, sent[index]!];
-      const { isUsed, isMoved, wasBehind, isMovedBehind, error } = result;
-      if (isUsed && isMoved.length < offsets.length) {
-        return checkUsedGroup(clusters, { name, offsets, wasBehind });
-      }
+    return results.map((result, index) => {
+      const offsets = sent[index]!;
+      const { isUsed, isMoved, isMovedBehind, error } = result;
       const moved = new Set(offsets.filter((_, n) => isMoved[n]));
       const passed = offsets.filter((_, n) => result.isPassed[n]);
       return { moved, passed, isUsed, wasBehind: isMovedBehind, error };
-    }));
+    });
   } catch (error) {
     if (!isProglogError(error, "permission_denied")) throw error;
     if (groups.length === 1) {
@@ -452,24 +448,6 @@ async function importGroups(
     const each = groups.map((it) => importGroups(clusters, [it], { isDryRun }));
     return (await Promise.all(each)).flat();
   }
-}
-
-/** Returns the outcome for an agent before 0.9.0, which leaves all of a used group alone. */
-async function checkUsedGroup(
-  { target }: Clusters,
-  { name, offsets, wasBehind }: {
-    readonly name: string;
-    readonly offsets: readonly PlannedOffset[];
-    readonly wasBehind: boolean;
-  },
-): Promise<Outcome> {
-  const { topics } = await target.groups.describe(name);
-  const isMissing = offsets.some(({ topic, partition }) =>
-    topics.find((it) => it.topic === topic)?.partitions[partition]
-      ?.committedOffset === undefined
-  );
-  const error = isMissing ? OLD_AGENT : "";
-  return { moved: new Set(offsets), wasBehind, error };
 }
 
 /** Adds the state and the problems of a group to a result. */

@@ -24,7 +24,7 @@ export interface CopyLabels extends KafkaCopyLabel {
 export function readLabels({ labels }: LogInfo): CopyLabels {
   const label = parseKafkaCopyLabel(labels[KAFKA_COPY_LABEL]);
   const pause = labels[PAUSE_LABEL] ?? "";
-  // Before 0.9.0, only the end of the pause showed a verdict.
+  // In a label that 0.8.0 or earlier has stored, only the end of the pause shows a verdict.
   const isSwitched = label.isSwitched ||
     (label.sourceId !== "" && pause !== UNCHECKED);
   return { ...label, isSwitched, pause };

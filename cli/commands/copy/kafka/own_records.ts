@@ -28,7 +28,7 @@ const LIMIT_KEY = "max.message.bytes";
 /** The options without which a new topic has the agents' default retention. */
 const NO_RETENTION = "--retention-age none --retention-bytes none";
 const MAY_BE_COPIED =
-  ". Below feature level 15, a killed copy may have added the first of those records, so to repeat none, check them and raise the offsets";
+  ". If an earlier release ran the copy that was killed, it may have added the first of those records, so to repeat none, check them and raise the offsets";
 /** The command that adds each saved record to the partition that it had. */
 const ADD_BY_PARTITION = "`proglog copy --topic TOPIC-own --to TOPIC`";
 /** The command that adds each saved record to the partition of its key. */

@@ -66,7 +66,7 @@ interface Difference {
 /** The offset from which a log has records that no copy has added. */
 export interface OwnRecordsStart {
   readonly offset: number;
-  /** Whether it may be too low, as after a copy that was killed below feature level 15. */
+  /** Whether it may be too low, because it comes from the stored label of a killed copy. */
   readonly isUncertain?: boolean;
 }
 

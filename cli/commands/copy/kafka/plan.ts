@@ -1,10 +1,9 @@
 /** Checks before a copy from Kafka whether the target can take it. */
-import { FEATURES } from "../../../../core/cluster/features/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { MESSAGE_BYTES_DEFAULT } from "../../../../core/limits.ts";
+import { checkTargetRelease } from "../../../shared/target_release.ts";
 import { quoteForShell } from "../../../text/command_line.ts";
 import type { ClusterCopy } from "./cluster_copy.ts";
-import { getTombstoneMs } from "./topic_settings.ts";
 import type { Problem } from "./types.ts";
 
 /** The work that remains. A size is null if its cluster does not report it. */
@@ -25,8 +24,6 @@ type TopicSize = {
 const IS_SELF = "the source is the target; select another target with --to";
 const NO_SPACE =
   "It lacks the space; add space or an archive, or select fewer topics";
-const OLD_COMPACTION =
-  "Its nodes compact a copied topic without waiting for its readers, which may then miss superseded records that the source still has. Upgrade them to 0.9.0 first";
 
 /** Returns the plan of a copy. Throws if the target cannot take any copy. */
 export async function planCopy(copy: ClusterCopy): Promise<Plan> {
@@ -34,13 +31,8 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
   const status = await target.status().catch((error) => {
     if (!isProglogError(error, "permission_denied")) throw error;
   });
-  const { level, version } = FEATURES.imports;
   if (copy.metadata.clusterId === target.clusterId) throw cannotCopy(IS_SELF);
-  if (status && (status.featureLevel?.level ?? 0) < level) {
-    throw cannotCopy(
-      `the target needs feature level ${level}; upgrade its nodes to ${version}, and run \`proglog cluster feature-level raise\``,
-    );
-  }
+  if (status) checkTargetRelease(status);
   await copy.refresh("dry_run");
   const { selection, exclude, follow } = copy.options;
   for (const pattern of selection.split(",")) {
@@ -51,10 +43,7 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
     if (reason !== undefined) throw cannotCopy(reason);
   }
   await copy.readScope();
-  copy.planNotices = [
-    ...checkVersion(copy, status?.featureLevel?.supportedLevel),
-    ...copy.listUnusedExclusions().map(describeUnusedExclusion),
-  ];
+  copy.planNotices = copy.listUnusedExclusions().map(describeUnusedExclusion);
   const { sizes } = copy.scope;
   const problems: Problem[] = [];
   const bytesMax = Math.max(MESSAGE_BYTES_DEFAULT, status?.recordBytesMax ?? 0);
@@ -92,20 +81,6 @@ export async function planCopy(copy: ClusterCopy): Promise<Plan> {
   } else if (lacksSpace && !status?.storage?.archive) block(NO_SPACE);
   const needed = sizes.size > 0 ? neededBytes : null;
   return { topics, neededBytes: needed, freeBytes, problems };
-}
-
-/** Returns a notice if the target's agent is too old to protect the readers of compacted topics. */
-function checkVersion(
-  { topics, options }: ClusterCopy,
-  supportedLevel: number = Infinity,
-): Problem[] {
-  // The wait needs no feature level, but came with the same version as this one.
-  const isOld = supportedLevel < FEATURES.importsByOffset.level;
-  const isAtRisk = isOld && !options.include?.includes("deletions") &&
-    topics.some(({ settings }) => getTombstoneMs(settings) < Infinity);
-  return isAtRisk
-    ? [{ kind: "target", name: "", message: OLD_COMPACTION, isBlocking: false }]
-    : [];
 }
 
 function describeUnusedExclusion(pattern: string): Problem {

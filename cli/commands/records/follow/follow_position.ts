@@ -261,10 +261,7 @@ function decodeBatch({ records, count }: StoredBatch): EncodedRecords {
   return { records: Buffer.from(records, "base64"), count };
 }
 
-/**
- * Returns the name of the position file. For compatibility, it must match the
- * name that version 0.2.0 uses.
- */
+/** Returns the name of the position file. It must never change, or a stored position is lost. */
 function positionFileName({ file, log, clusterId }: FollowTarget): string {
   const target = JSON.stringify([file, log, clusterId]);
   const hash = createHash("sha256").update(target).digest("hex");

@@ -2,9 +2,8 @@
  * The JSON format of the position file of `produce --follow`.
  *
  * Format version 1, which has no `version` field, holds `producerId`, `epoch`,
- * `pending`, and the position in one file as `place`. Format version 2 adds
- * fields and keeps those four, so proglog 0.2.0 can read it. When proglog 0.2.0
- * appends a batch, it rewrites the file in format version 1.
+ * `pending`, and the position in one file as `place`. Format version 2 holds a
+ * `FollowState`; a `place` in it is ignored. Both are read, and version 2 is written.
  */
 import { Buffer } from "node:buffer";
 import { ProglogError } from "../../../../core/errors.ts";
@@ -84,7 +83,7 @@ export interface FollowState {
  * The position in format version 1. The field names are part of the stored
  * format.
  */
-interface LegacyPosition {
+interface Place {
   /** The device and inode of the file; empty if no file was read. */
   readonly file: string;
   readonly position: number;
@@ -93,23 +92,9 @@ interface LegacyPosition {
   readonly modifiedMs: number;
 }
 
-/** Serializes a state as version 2, including the version 1 fields. */
+/** Serializes a state in the current format. */
 export function encodeState(state: FollowState): string {
-  const legacyPosition = toLegacyPosition(state.rotation);
-  return JSON.stringify({ version: VERSION, ...state, place: legacyPosition });
-}
-
-/**
- * Returns the position from which proglog 0.2.0 resumes. That release reads all
- * later files from their start, so the position is in the newest file that has
- * been started, or in the next file if that one has been read to its end.
- */
-function toLegacyPosition({ files }: RotationState): LegacyPosition {
-  const lastStartedIndex = files.findLastIndex(({ position }) => position > 0);
-  const file = files.slice(Math.max(0, lastStartedIndex))
-    .find(({ position, size }) => position < size) ?? files.at(-1);
-  const { id = "", position = 0, before = "", modifiedMs = 0 } = file ?? {};
-  return { file: id, position, before, modifiedMs };
+  return JSON.stringify({ version: VERSION, ...state });
 }
 
 /**
@@ -123,7 +108,7 @@ export function readState(
 ): FollowState {
   const text = readText(path, { noun: "position file", kind: "position" });
   const json = parseObject(text);
-  const { version = 1, place: legacyPosition, ...fields } = json ?? {};
+  const { version = 1, place, ...fields } = json ?? {};
   if (typeof version === "number" && version > VERSION) {
     throw new ProglogError(
       "invalid_argument",
@@ -136,7 +121,7 @@ export function readState(
   }
   if (version === 1 && isVersion1(json)) {
     const { producerId, epoch, pending } = fields as unknown as FollowState;
-    const rotation = toRotationState(legacyPosition as LegacyPosition, file);
+    const rotation = toRotationState(place as Place, file);
     const version2Fields = {
       previousEpoch: Math.max(0, epoch - 1),
       deferred: [],
@@ -153,10 +138,10 @@ export function readState(
 }
 
 function toRotationState(
-  legacyPosition: LegacyPosition,
+  place: Place,
   path: string,
 ): RotationState {
-  const { file: id, position, before, modifiedMs } = legacyPosition;
+  const { file: id, position, before, modifiedMs } = place;
   if (id === "") return INITIAL_ROTATION_STATE;
   const fileState = { id, path, position, before, modifiedMs, size: position };
   return {
@@ -216,8 +201,8 @@ function positionWith(checks: Readonly<Record<string, Validator>>): Validator {
   };
   return (value) =>
     objectWith({ ...common, ...checks })(value) &&
-    (value as LegacyPosition).before.length <=
-      (value as LegacyPosition).position;
+    (value as Place).before.length <=
+      (value as Place).position;
 }
 
 function isBatch(value: unknown): boolean {

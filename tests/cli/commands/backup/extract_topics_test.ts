@@ -7,6 +7,7 @@ import { TransactionalProducer } from "../../../support/transactional_producer.t
 import { writeLedgerSample } from "../../../support/ledger_sample.ts";
 import { waitForArchive } from "../../support/archive.ts";
 import { TestCluster } from "../../support/cluster.ts";
+import { withSecureCluster } from "../../support/secure_cluster.ts";
 
 async function run(cluster: TestCluster, line: string): Promise<string> {
   const { code, out, err } = await cluster.run(line.split(" "));
@@ -124,14 +125,23 @@ Deno.test("restore URL --topic restores a topic into a running cluster", async (
     assert.deepEqual((await queue.schedules()).map(({ id }) => id), ["leap"]);
   });
 
-  await t.step("but omits them only on request", async () => {
-    await using pinned = await TestCluster.start({ featureLevelPin: 13 });
-    const err = await fail(pinned, `${restore} mail`);
-    assert.match(err, /job IDs, results and schedules of topic "mail"/);
-    await assert.rejects(read(pinned, "mail"), { code: "not_found" });
-    const output = await run(pinned, `${restore} mail --skip-unsupported`);
-    assert.match(output, /job IDs, results and schedules are omitted/);
-  });
+  await t.step(
+    "but omits them only on request",
+    () =>
+      withSecureCluster(async ({ expect, root }) => {
+        const token = await expect("users create a --grant all:*", /add/);
+        const env = { PROGLOG_AUTH_TOKEN: token.trim() };
+        await expect(`${restore} mail`, /schedules of topic "mail"/, {
+          env,
+          code: 1,
+        });
+        await assert.rejects(root.logs.describe("mail"), { code: "not_found" });
+        await expect(`${restore} mail --skip-unsupported`, /are omitted/, {
+          env,
+        });
+        assert.deepEqual(await root.queue("mail").schedules(), []);
+      }),
+  );
 
   await source.stop();
   await using target = await TestCluster.start();

@@ -153,16 +153,3 @@ Deno.test("restored keys are known to a leader that had another ledger with the 
   assert.ok(await sendKeyed(cluster.client, "a", "restored"));
   assert.ok(!await sendKeyed(cluster.client, "a", "x"));
 });
-
-Deno.test("a backup with a ledger is not restored below its feature level", async () => {
-  await using source = await TestCluster.start();
-  await sendKeyed(source.client, "default");
-  await run(source, `backup ${source.directory}/f`);
-  await using target = await TestCluster.start({ featureLevelPin: 13 });
-  const { err } = await target.run([
-    "backup",
-    "restore",
-    `${source.directory}/f`,
-  ]);
-  assert.match(err, /level 14/);
-});

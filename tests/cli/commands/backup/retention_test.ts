@@ -186,19 +186,18 @@ Deno.test("restore --log checks all logs before it writes, and can skip what doe
   );
 
   await using target = await TestCluster.start({ recordBytesMax: 2_000 });
-  await run(target, "cluster", "feature-level", "pin", "5");
   const args = ["backup", "restore", file, "--log", "users,orders,large"];
   for (const flags of [["--dry-run"], []]) {
     const { err } = await target.run([...args, ...flags]);
     assert.match(
       err,
-      /the queues of topic "orders".*pinned at level 5; nor topic "large".*allows 2000/,
+      /Cannot restore topic "large".*allows 2000/,
     );
   }
   assert.deepEqual(await listNames(target), ["default"]);
   assert.match(
     await run(target, ...args, "--skip-unsupported"),
-    /orders: restored, 1 record\nskipped the queues of topic "orders".*\nskipped topic "large"/,
+    /orders: restored, 1 record\nskipped topic "large"/,
   );
   assert.deepEqual(await listNames(target), ["default", "orders", "users"]);
   const cursors = await Array.fromAsync(
@@ -208,24 +207,18 @@ Deno.test("restore --log checks all logs before it writes, and can skip what doe
   assert.deepEqual(cursors.sort(), ["mail", "reader"]);
 });
 
-for (const target of ["an unpinned", "a pinned"]) {
-  Deno.test(`restore into ${target} cluster reports the pause if the default log has no free label`, async () => {
-    await using cluster = await TestCluster.start();
-    await cluster.client.produce("a");
-    const isPinned = target === "a pinned";
-    const labels = new Map(
-      Array.from({ length: isPinned ? 31 : 32 }, (_, n) => [`label${n}`, "x"]),
-    );
-    const file = await editBackupState(cluster, {
-      default: { retentionMs: 1, labels },
-    });
-    await cluster.replace();
-    if (isPinned) await run(cluster, "cluster", "feature-level", "pin", "9");
-    await run(cluster, "backup", "restore", file);
-    const { pausedLogs, featureLevel } = await cluster.client.status();
-    assert.deepEqual(pausedLogs, ["default"]);
-    assert.equal(featureLevel.level >= 10, !isPinned);
-    await run(cluster, "topics", "release", "--all", "--yes");
-    assert.equal((await cluster.client.status()).pausedLogCount, 0);
+Deno.test("restore reports the pause if the default log has no free label", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.client.produce("a");
+  const labels = new Map(
+    Array.from({ length: 32 }, (_, n) => [`label${n}`, "x"]),
+  );
+  const file = await editBackupState(cluster, {
+    default: { retentionMs: 1, labels },
   });
-}
+  await cluster.replace();
+  await run(cluster, "backup", "restore", file);
+  assert.deepEqual((await cluster.client.status()).pausedLogs, ["default"]);
+  await run(cluster, "topics", "release", "--all", "--yes");
+  assert.equal((await cluster.client.status()).pausedLogCount, 0);
+});

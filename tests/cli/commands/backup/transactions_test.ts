@@ -172,42 +172,6 @@ Deno.test("a backup delays compaction until it has read the compacted logs", asy
   assert.deepEqual([await read("a"), await read("a2")], [["1 new"], ["0 old"]]);
 });
 
-Deno.test("the backup of an older client is refused only for open records or a final abort", async () => {
-  await using fixture = await setUp();
-  const { cluster: { client: { backups } }, first } = fixture;
-  const countRecords = async (name: string, onState = async () => {}) => {
-    const sections = new Sections({});
-    sections.reset(concatBytes((await backups.readState()).parts));
-    await onState();
-    const { id: logId, nextOffset: end } = sections.logs.get(
-      sections.logs.findId(name),
-    );
-    const batches = await Array.fromAsync(
-      backups.readRecords([{ logId, from: 0, end, acceptsGaps: true }]),
-    );
-    return batches.flatMap(({ appends }) => appends).reduce(
-      (sum, { count }) => sum + count,
-      0,
-    );
-  };
-  await first.send({ topic: "b" }, ["committed"]);
-  await first.commit();
-  await first.send({ topic: "a" }, ["debit"]);
-  assert.equal(await countRecords("b"), 1);
-  const finish = () =>
-    first.send({ topic: "b" }, ["credit"]).then(() => first.commit());
-  await assert.rejects(countRecords("a", finish), /"a" with this client/);
-  assert.equal(
-    await countRecords("a", () => first.send({ topic: "a" }, ["later"])),
-    1,
-  );
-  await first.abort();
-  await assert.rejects(countRecords("a"), /"a" with this client/);
-  await first.send({ topic: "a" }, ["after the gap"]);
-  await first.commit();
-  assert.equal(await countRecords("a"), 2);
-});
-
 Deno.test("a restore appends the unpublished records of a native transaction once", async () => {
   await using fixture = await setUp();
   const { cluster, file, run, read, backUp } = fixture;

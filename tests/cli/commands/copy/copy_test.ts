@@ -129,7 +129,7 @@ Deno.test("copy", async (t) => {
       await cluster.run(["backup", file]);
       await cluster.run(["backup", "restore", file, "--log", "chat=restored"]);
       for (const log of ["resumed", "copied", "restored"]) {
-        // Older versions read only the last state.
+        // The copy lacks the trimmed records on which the delta builds.
         assert.deepEqual(await readLastState(log), [
           false,
           "a0,c0,d0,e0,f0,b1",

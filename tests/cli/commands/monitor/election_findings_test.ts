@@ -16,11 +16,11 @@ function toNode(raft: object): object {
   };
 }
 
-Deno.test("findPossibleLoss() trusts neither a node that lags nor an older version", () => {
+Deno.test("findPossibleLoss() trusts the node that knows the most of the last forced election", () => {
   const reporting = toNode({ forcedTerm: 3n, appliedIndex: 8n, possibleLoss });
-  const older = toNode({ forcedTerm: 0n, appliedIndex: 9n });
+  const unaware = toNode({ forcedTerm: 0n, appliedIndex: 9n });
   const dismissed = toNode({ forcedTerm: 3n, appliedIndex: 9n });
-  assert.equal(findPossibleLoss({ nodes: [older, reporting] }), possibleLoss);
+  assert.equal(findPossibleLoss({ nodes: [unaware, reporting] }), possibleLoss);
   assert.equal(findPossibleLoss({ nodes: [reporting, dismissed] }), undefined);
 });
 

@@ -452,27 +452,6 @@ Deno.test("explain() reports an election that has no winner yet", () => {
   );
 });
 
-Deno.test("explain() does not take an event without a term for another election", () => {
-  const events = [
-    {
-      timeMs: 0,
-      node: "a",
-      message: "leader changed",
-      fields: { leader: "a" },
-    },
-    {
-      timeMs: 9,
-      node: "b",
-      message: "leader changed",
-      fields: { leader: "a", term: 3 },
-    },
-  ];
-  assert.deepEqual(
-    explain({ events, startedMs: new Map([["a", -1], ["b", 5]]) }),
-    [],
-  );
-});
-
 Deno.test("explain() names the user who deleted a topic", () => {
   const fields = {
     act: "Logs.Delete",
@@ -603,9 +582,12 @@ Deno.test("explain() lists a period without a leader, and attributes it and the 
     [63, "a", "member leave", { member: "b" }],
     [64, "a", "stepped down", { reason: "quorum_lost", term: 2 }],
   ];
-  const cases: [Line[], Started][] = [[[], { a: -1, b: 39 }], [laterOutage, {
-    a: -1,
-  }]];
+  const cases: [Line[], Started][] = [
+    [[], { a: -1, b: 39 }],
+    [laterOutage, {
+      a: -1,
+    }],
+  ];
   for (const [later, started] of cases) {
     const explanations = explainAfterFirstElection([
       ...SHUT_DOWN_MAJORITY,

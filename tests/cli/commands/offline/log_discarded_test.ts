@@ -73,7 +73,7 @@ function savedPath(data: string, name: string): string {
   return join(data, `groups/0/discarded/${name}.entries`);
 }
 
-Deno.test("log discarded prints each record and command once", () =>
+Deno.test("repair discarded prints each record and command once", () =>
   withData(async (data) => {
     const { code, out } = await proglog(["repair", "discarded", data]);
     assert.equal(code, 0);
@@ -84,7 +84,7 @@ Deno.test("log discarded prints each record and command once", () =>
     ]);
   }));
 
-Deno.test("log discarded --log prints the input of produce --json-input", () =>
+Deno.test("repair discarded --log prints the input of produce --json-input", () =>
   withData(async (data) => {
     const { out } = await proglog([
       "repair",
@@ -95,7 +95,7 @@ Deno.test("log discarded --log prints the input of produce --json-input", () =>
     assert.equal(out, `{${ORDER_FIELDS}}\n`);
   }));
 
-Deno.test("log discarded prints the intact records, and then reports damage", () =>
+Deno.test("repair discarded prints the intact records, and then reports damage", () =>
   withData(async (data) => {
     const path = savedPath(data, "9-11-2-2");
     Deno.truncateSync(path, DISCARDED_HEADER_BYTES + 10);
@@ -105,7 +105,7 @@ Deno.test("log discarded prints the intact records, and then reports damage", ()
     assert.match(err, /9-11-2-2.entries: it is damaged at position 16/);
   }));
 
-Deno.test("log discarded --delete removes all files, and cannot select a log", () =>
+Deno.test("repair discarded --delete removes all files, and cannot select a log", () =>
   withData(async (data) => {
     const command = ["repair", "discarded", data, "--delete", "--yes"];
     assert.equal((await proglog([...command, "--log=orders"])).code, 2);
@@ -113,7 +113,7 @@ Deno.test("log discarded --delete removes all files, and cannot select a log", (
     assert.match((await proglog(command)).err, /has no discarded entries/);
   }));
 
-Deno.test("log discarded --delete --dry-run keeps the files that --yes deletes", () =>
+Deno.test("repair discarded --delete --dry-run keeps the files that --yes deletes", () =>
   withData(async (data) => {
     const command = ["repair", "discarded", data, "--delete", "--yes"];
     const plan = (await proglog([...command, "--dry-run"])).out;
@@ -122,7 +122,7 @@ Deno.test("log discarded --delete --dry-run keeps the files that --yes deletes",
     assert.equal(out, plan.replaceAll("would delete", "deleted"));
   }));
 
-Deno.test("log discarded rejects a path that holds no log", () =>
+Deno.test("repair discarded rejects a path that holds no log", () =>
   withData(async (data) => {
     const path = join(data, "groups/0/typo");
     const { code, err } = await proglog([

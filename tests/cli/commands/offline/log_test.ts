@@ -31,7 +31,7 @@ async function withData(run: (data: string) => Promise<void>): Promise<void> {
   }
 }
 
-Deno.test("log verify accepts a data, group or segment directory", () =>
+Deno.test("repair verify accepts a data, group or segment directory", () =>
   withData(async (data) => {
     const directories = ["", "groups/0", "groups/0/log"];
     for (const directory of directories) {
@@ -43,7 +43,7 @@ Deno.test("log verify accepts a data, group or segment directory", () =>
     }
   }));
 
-Deno.test("log dump prints lines of JSON", () =>
+Deno.test("repair dump prints lines of JSON", () =>
   withData(async (data) => {
     const { code, out } = await proglog(["repair", "dump", data]);
     assert.equal(code, 0);
@@ -52,7 +52,7 @@ Deno.test("log dump prints lines of JSON", () =>
     assert.deepEqual(records.map(({ value }) => value), ["v1", "v2", "v3"]);
   }));
 
-Deno.test("log verify exits 1 with a hint if a byte is corrupted", () =>
+Deno.test("repair verify exits 1 with a hint if a byte is corrupted", () =>
   withData(async (data) => {
     const directory = join(data, "groups/0/log");
     const [segment] = [...Deno.readDirSync(directory)].filter(({ name }) =>
@@ -71,7 +71,7 @@ Deno.test("log verify exits 1 with a hint if a byte is corrupted", () =>
     );
   }));
 
-Deno.test("log verify reports a missing directory", async () => {
+Deno.test("repair verify reports a missing directory", async () => {
   const { code, err } = await proglog(["repair", "verify", "/nonexistent"]);
   assert.equal(code, 1);
   assert.match(err, /^proglog: Cannot .*\/nonexistent/);

@@ -8,7 +8,7 @@ const QUEUE = { log: "mail", queue: "workers" };
 
 /** Starts a cluster with a small dead job and one of `sizeBytes`, and a second queue. */
 async function startWithDeadJobs(
-  { sizeBytes, level }: { readonly sizeBytes: number; readonly level: number },
+  sizeBytes: number,
 ): Promise<TestCluster> {
   const cluster = await TestCluster.start({
     recordBytesMax: 8 * MIB,
@@ -16,7 +16,6 @@ async function startWithDeadJobs(
     segmentBytesMax: 64 * MIB,
   });
   const { client } = cluster;
-  await client.pinFeatureLevel(level);
   await cluster.create("mail", "small", "x".repeat(sizeBytes));
   await client.queues.put(QUEUE);
   await client.queues.put({ ...QUEUE, queue: "other" });
@@ -29,26 +28,18 @@ const CASES = [
   {
     name: "a job that is too large for the store",
     sizeBytes: 5 * MIB,
-    level: 15,
     appendedCount: 1,
-  },
-  {
-    name: "all jobs below feature level 15",
-    sizeBytes: 1,
-    level: 14,
-    appendedCount: 2,
   },
   {
     name: "no job that fits into the store",
     sizeBytes: 1,
-    level: 15,
     appendedCount: 0,
   },
 ] as const;
 
-for (const { name, appendedCount, ...options } of CASES) {
+for (const { name, appendedCount, sizeBytes } of CASES) {
   Deno.test(`queues retry counts as appended ${name}`, async () => {
-    await using cluster = await startWithDeadJobs(options);
+    await using cluster = await startWithDeadJobs(sizeBytes);
     for (const flag of ["--dry-run", "--yes"]) {
       const line = `queues retry mail --queue workers --all dead ${flag}`;
       const { code, out, err } = await cluster.run(line.split(" "));

@@ -13,18 +13,16 @@ Deno.test("classifySkipped() excuses only the jobs that have left the state of -
   const skipped = [
     { offset: 1, reason: "its record was deleted" },
     { offset: 2, reason: "it is done" },
-    { offset: 3, reason: "its state is changing; try again" },
   ];
-  const [stillDead, done, busy] = skipped;
+  const [stillDead, done] = skipped;
   const classify = async (fields) => ({
     ...await classifySkipped(client, { ...QUEUE, ...fields }, skipped),
   });
   assert.deepEqual(await classify({ state: "dead", isLetter: true }), {
-    failed: [stillDead, busy],
+    failed: [stillDead],
     overtaken: [done],
   });
   assert.deepEqual(await classify({ state: "dead" }), {
-    failed: [busy],
     overtaken: [stillDead, done],
   });
   assert.deepEqual(await classify({}), { failed: skipped });
@@ -44,8 +42,10 @@ Deno.test("requeue() retries the dead jobs without a letter, and reports those t
   const requests = [];
   const queues = {
     requeue: () => ({ requeued: { jobs: 3 }, skipped: 0 }),
-    list:
-      () => [{ ...QUEUE, deadLetters: 3 }, { log: "other", deadLetters: 1 }],
+    list: () => [
+      { ...QUEUE, deadLetters: 3 },
+      { log: "other", deadLetters: 1 },
+    ],
     jobs: () => [{ offset: 9 }, { offset: 4 }, { offset: 5, letter: 0 }],
     retryJobs({ log, offsets }) {
       requests.push([log, offsets]);

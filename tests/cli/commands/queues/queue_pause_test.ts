@@ -128,11 +128,10 @@ Deno.test("queues pause stops the assignment of jobs until queues resume", async
   });
 });
 
-Deno.test("queues pause needs feature level 11, and a resume without effect does not", async () => {
-  await using cluster = await TestCluster.start({ featureLevelPin: 10 });
+Deno.test("a resume changes no active queue, and fails for a missing one", async () => {
+  await using cluster = await TestCluster.start();
   const { queues } = cluster.client;
   await queues.put({ queue: "q" });
-  await assert.rejects(queues.pause({ queue: "q" }), /pinned at level 10/);
   assert.equal((await queues.resume({ queue: "q" })).changed, 0);
   await assert.rejects(queues.resume({ queue: "x" }), { code: "not_found" });
 });

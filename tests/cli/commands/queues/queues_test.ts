@@ -142,7 +142,7 @@ Deno.test("work --requeue finds the dead-letter log of a log, and reports other 
     assert.equal((await new TestWorker(client).info()).open, 3);
   }));
 
-Deno.test("health and doctor report dead letters, and health still succeeds", () =>
+Deno.test("status --check and doctor report dead letters, and health still succeeds", () =>
   withCli(async (client, run) => {
     const before = await run("status --check");
     await fillQueue(client);

@@ -26,7 +26,7 @@ async function enableArchive(cluster: TestCluster) {
   return path;
 }
 
-Deno.test("storage enable reports the node and the cause, changes nothing on failure, and is repeatable", async () => {
+Deno.test("backup enable reports the node and the cause, changes nothing on failure, and is repeatable", async () => {
   const auditFile = Deno.makeTempFileSync();
   await using cluster = await TestCluster.start({ auditFile });
   const path = `${cluster.directory}/archive`;
@@ -36,9 +36,6 @@ Deno.test("storage enable reports the node and the cause, changes nothing on fai
   assert.notEqual(failed.code, 0);
   assert.match(failed.err, /archive: only: Cannot write .* does not exist/);
   assert.equal((await cluster.client.status()).storage?.archive, undefined);
-  // Only a cluster whose level has not been raised can be pinned this low.
-  await cluster.client.pinFeatureLevel(1);
-  await cluster.client.unpinFeatureLevel();
 
   Deno.mkdirSync(path);
   assert.equal(
@@ -65,7 +62,7 @@ Deno.test("storage enable reports the node and the cause, changes nothing on fai
   assert.doesNotMatch(audit, /key:secret/);
 });
 
-Deno.test("storage set changes only the given settings, and rejects values out of range", async () => {
+Deno.test("backup set changes only the given settings, and rejects values out of range", async () => {
   await using cluster = await TestCluster.start();
   const set = (...args: string[]) => cluster.run(["backup", "set", ...args]);
   await set("--erase-within", "90m");
@@ -90,7 +87,7 @@ Deno.test("storage set changes only the given settings, and rejects values out o
   });
 });
 
-Deno.test("storage pack returns after deleted records have left the segments, and sizes stay the same", async () => {
+Deno.test("cluster pack returns after deleted records have left the segments, and sizes stay the same", async () => {
   await using cluster = await TestCluster.start();
   await cluster.create("kept", "a".repeat(10_000), "b");
   await cluster.create("deleted", "erase-this-marker");
@@ -111,21 +108,6 @@ Deno.test("storage pack returns after deleted records have left the segments, an
   assert.equal(described.sizeBytes, sizeBytes);
   const status = await cluster.run(["status", "only"]);
   assert.match(status.out, /^packs +1: \d+ B on this disk, 0 B in the arch/m);
-});
-
-Deno.test("health reports that a pinned feature level blocks packing", async () => {
-  await using cluster = await TestCluster.start({
-    segmentBytesMax: 65_536,
-    localBytes: 1,
-  });
-  await cluster.client.pinFeatureLevel(1);
-  for (let n = 0; n < 4; n++) await cluster.client.produce("a".repeat(60_000));
-  await waitFor(async () => (await getStorage(cluster)).error !== "");
-  const { code, out } = await cluster.run(["status", "--check"]);
-  assert.equal(code, 3);
-  assert.match(out, /only fully dead segments are freed: .* pinned at level 1/);
-  const pack = await cluster.run(["cluster", "pack"]);
-  assert.match(pack.err, /pinned at level 1.*feature-level unpin/);
 });
 
 Deno.test("status, listings and scrapes read nothing from the archive, and a queue waits for it", async () => {
@@ -229,7 +211,7 @@ Deno.test("a job in a failing archive is not overtaken by later jobs", async () 
   assert.deepEqual(offsets, [0, 1]);
 });
 
-Deno.test("storage verify finds a damaged pack only with --deep, and names the records of a missing one", async () => {
+Deno.test("backup verify finds a damaged pack only with --deep, and names the records of a missing one", async () => {
   await using cluster = await TestCluster.start();
   const verify = (...args: string[]) =>
     cluster.run(["backup", "verify", ...args]);
@@ -325,7 +307,7 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
   );
 });
 
-Deno.test("health reports a failing archive, and the node stays ready", async () => {
+Deno.test("status --check reports a failing archive, and the node stays ready", async () => {
   const httpAddress = { host: "127.0.0.1", port: 0, ifPortInUse: "fail" };
   await using cluster = await TestCluster.start({ httpAddress });
   const path = await enableArchive(cluster);
@@ -396,7 +378,7 @@ async function stopDuringPack(cluster: TestCluster, timeout: string) {
   return { result };
 }
 
-Deno.test("storage pack keeps waiting while the only agent restarts", async () => {
+Deno.test("cluster pack keeps waiting while the only agent restarts", async () => {
   await using cluster = await TestCluster.start();
   const { result } = await stopDuringPack(cluster, "60s");
   // The outage lasts for several polls.
@@ -407,7 +389,7 @@ Deno.test("storage pack keeps waiting while the only agent restarts", async () =
   assert.match(out, /erased from all disks/);
 });
 
-Deno.test("storage pack reports that the erasure continues if no agent returns", async () => {
+Deno.test("cluster pack reports that the erasure continues if no agent returns", async () => {
   await using cluster = await TestCluster.start();
   const { result } = await stopDuringPack(cluster, "2s");
   const { code, err } = await result;

@@ -26,7 +26,7 @@ Deno.test("reset --by moves relative to the committed offset", async (t) => {
     shift: () => client.groups.shift("g", { by: 1 }),
     commit: (offset: number) => group.commit("t", offset),
   }, {
-    command: "cursors reset c -t t",
+    command: "groups reset c -t t",
     read: async () => (await client.cursors.get(cursor)).nextOffset,
     shift: () => client.cursors.shift({ ...cursor, by: 1 }),
     commit: (nextOffset: number) =>

@@ -101,7 +101,7 @@ Deno.test("proglog topics changes all partitions of a topic", async (t) => {
 
   await t.step("groups reset and delete cover the topic", async () => {
     const { out } = await run(
-      "groups reset c --topic orders --to latest --yes",
+      "groups reset c --topic orders -p 0 -p 1 -p 2 -p 3 --to latest --yes",
       {
         PROGLOG_LOG: "u",
       },

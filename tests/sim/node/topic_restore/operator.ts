@@ -88,7 +88,6 @@ export async function runRestore(
   const { selections, stored } = await addJobs(
     context,
     addPartitions(contents, [{ log, name: TOPIC }]),
-    { hasStores: true },
   );
   const { ledgers } = await planLedgers(context, selections, {
     requiresLedgers: true,

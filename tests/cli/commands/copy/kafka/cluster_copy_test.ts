@@ -299,10 +299,10 @@ Deno.test("ClusterCopy", async (t) => {
   });
 
   for (
-    const [retentionMs, result] of [[0, /^blocked\n.*differs at offset 0/], [
-      1e9,
-      /^can_switch$/,
-    ]]
+    const [retentionMs, result] of [
+      [0, /^blocked\n.*differs at offset 0/],
+      [1e9, /^can_switch$/],
+    ]
   ) {
     await t.step(
       `reads verified offsets again only if tombstones may expire: ${retentionMs} ms`,
@@ -532,10 +532,10 @@ Deno.test("ClusterCopy", async (t) => {
         "delete.retention.ms": "0",
       });
       await run("forgot", "release", ["deletions"]);
-      await client.produce([{ key: "k", value: "", tombstone: true }, {
-        key: "i",
-        value: "own",
-      }], { log: "forgot" });
+      await client.produce([
+        { key: "k", value: "", tombstone: true },
+        { key: "i", value: "own" },
+      ], { log: "forgot" });
       await until("the key and its tombstone are removed", async () => {
         await cluster.run(["cluster", "pack"]);
         return (await cluster.values("forgot")).length === 2;
@@ -683,10 +683,11 @@ Deno.test("ClusterCopy", async (t) => {
       // The sides now differ as if only the target had removed a tombstone.
       partition.batches.splice(1, 0, storedBatch([record(2, "gone", null)]));
       for (
-        const [offset, expected] of [[0, /^can_switch$/], [3, /^can_switch$/], [
-          2,
-          /^blocked\nlate: .* tombstone at offset 2\. .* --to 2`$/,
-        ]]
+        const [offset, expected] of [
+          [0, /^can_switch$/],
+          [3, /^can_switch$/],
+          [2, /^blocked\nlate: .* tombstone at offset 2\. .* --to 2`$/],
+        ]
       ) {
         source.groups.set("late", new Map([["expired/0", offset]]));
         assert.match(await run("expired"), expected);
@@ -761,7 +762,7 @@ Deno.test("ClusterCopy", async (t) => {
     assert.match(full.problems[1].message, /2 more partitions/);
     await assert.rejects(
       plan({ featureLevel: { level: 13 } }),
-      /needs feature level 14.*feature-level raise/,
+      { code: "invalid_argument", details: { kind: "other_version" } },
     );
     await assert.rejects(client.topics.describe("plan"), /no topic/);
   });
@@ -779,28 +780,6 @@ Deno.test("ClusterCopy", async (t) => {
         ),
         ["`--exclude 'kept-?'`"],
       );
-    },
-  );
-
-  await t.step(
-    "planCopy() warns of agents that compact too early",
-    async () => {
-      source.add("old-log", batches(0, 1));
-      source.add("old-table", batches(0, 1));
-      source.configs.set("old-table", { "cleanup.policy": "compact" });
-      const warns = async (topic, supportedLevel, include = []) => {
-        const featureLevel = { level: 14, supportedLevel };
-        const status = async () => ({ ...await client.status(), featureLevel });
-        const copy = await start(topic, { status, include });
-        await planCopy(copy);
-        return copy.listFindings().problems.some(({ message }) =>
-          message.includes("Upgrade them to 0.9.0")
-        );
-      };
-      assert.equal(await warns("old-table", 14), true);
-      assert.equal(await warns("old-table", 14, ["deletions"]), false);
-      assert.equal(await warns("old-table", 15), false);
-      assert.equal(await warns("old-log", 14), false);
     },
   );
 });

@@ -63,7 +63,7 @@ export function createFixture(cluster) {
   const pauseOf = async (log: string) =>
     (await client.logs.describe(log)).labels[PAUSE_LABEL];
   const write = (log: string) => client.produce(["foreign"], { log });
-  /** Runs imports that leave no trace in the label, like a producer or an agent below level 15. */
+  /** Runs imports that leave no trace in the label, as a producer does. */
   const keepLabel = async (log: string, append: () => Promise<unknown>) => {
     const { labels } = await client.logs.describe(log);
     await append();

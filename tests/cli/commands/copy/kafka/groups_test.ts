@@ -10,7 +10,6 @@ import { withSecuredTarget, withSides } from "./sides.ts";
 function testGroups(
   name: string,
   run: (context) => Promise<void>,
-  options = {},
 ): void {
   Deno.test(name, () =>
     withSides(async ({ clusters, source, target }) => {
@@ -34,7 +33,7 @@ function testGroups(
         new GroupClient(kafka, "g")
       );
       await run({ copy, there, here, source, target, clusters });
-    }, options));
+    }));
 }
 
 const DIVERGED =
@@ -55,10 +54,10 @@ testGroups(
     for (const offset of [9, 2, 99]) {
       await there.commit("orders", offset);
       const [state, ...notices] = await copy();
-      assert.deepEqual([state, notices.length], [
-        "g current",
-        offset === 99 ? 1 : 0,
-      ]);
+      assert.deepEqual(
+        [state, notices.length],
+        ["g current", offset === 99 ? 1 : 0],
+      );
       assert.equal(await here.fetch("orders"), offset);
     }
   },
@@ -116,20 +115,6 @@ testGroups(
       /may also use g-counts-changelog, orders, /,
     );
   },
-);
-
-testGroups(
-  "copyGroups() reports an offset that a used group cannot get below level 15",
-  async ({ copy, there, here, target }) => {
-    await target.client.topics.create("other", { partitionCount: 1 });
-    await here.commit("other", 0);
-    await there.commit("orders", 5);
-    const [state, problem] = await copy();
-    assert.equal(state, "g behind");
-    assert.match(problem, /needs feature level 15/);
-    assert.equal(await here.fetch("orders"), -1);
-  },
-  { featureLevelPin: 14 },
 );
 
 testGroups(
@@ -229,13 +214,16 @@ Deno.test("copyGroups() reports a denied group, and copies the others without an
       for (const name of ["denied", "g"]) {
         await new GroupClient(source.kafka, name).commit("orders", 0);
       }
-      await root.access.put({
-        kind: "grant",
-        principal: { kind: "user", name: "root" },
-        resource: { kind: "group", name: "denied" },
-        action: "consume",
-        effect: "deny",
-      }, { force: true });
+      await root.access.put(
+        {
+          kind: "grant",
+          principal: { kind: "user", name: "root" },
+          resource: { kind: "group", name: "denied" },
+          action: "consume",
+          effect: "deny",
+        },
+        { force: true },
+      );
       const { groups, problems } = await copyGroups(
         { ...clusters, target: root },
         [{ name: "orders", nextOffsets: [0] }],

@@ -207,7 +207,7 @@ Deno.test("followFile() rejects a damaged or newer position file, and leaves it 
   assert.deepEqual(fixture.records, ["1", "2"]);
 });
 
-Deno.test("followFile() keeps the fields of version 1 current, for a rollback", async () => {
+Deno.test("followFile() resumes from a position file of version 1", async () => {
   await using fixture = new FollowFixture();
   fixture.write("1\n");
   await fixture.start();
@@ -218,14 +218,13 @@ Deno.test("followFile() keeps the fields of version 1 current, for a rollback", 
   await fixture.run();
   await fixture.stop();
   const path = fixture.positionFile();
-  const { version, producerId, epoch, place } = JSON.parse(
+  const { version, producerId, epoch } = JSON.parse(
     fs.readFileSync(path, "utf8"),
   );
   const { dev, ino, mtimeMs: modifiedMs } = fs.statSync(fixture.path());
   const file = `${dev}:${ino}`;
   assert.equal(version, 2);
-  assert.deepEqual(place, { file, position: 2, before: "2\n", modifiedMs });
-
+  const place = { file, position: 2, before: "2\n", modifiedMs };
   fs.writeFileSync(path, JSON.stringify({ producerId, epoch, place }));
   fixture.write("3\n");
   await fixture.runOnce();

@@ -14,7 +14,6 @@ import {
 } from "../../../../core/cluster/transactions/commands.ts";
 import {
   createFenceCompletion,
-  createFenceRequest,
   readFence,
 } from "../../../../core/cluster/transactions/fence_label.ts";
 import type { Transaction } from "../../../../core/cluster/transactions/types.ts";
@@ -59,8 +58,6 @@ export class RecoveryFence {
   readonly #raftGroup: FencedGroup;
   readonly #batches: BatchTracker;
   #running: Promise<void> | undefined;
-  /** The last term in which the lack of a free label was logged. */
-  #blockedTerm: AbortSignal | undefined;
 
   /** Creates the fence. `batches` must track every transactional batch. */
   constructor(raftGroup: FencedGroup, batches: BatchTracker) {
@@ -119,7 +116,6 @@ export class RecoveryFence {
       : "forced election";
     await this.#abortAll(term);
     await this.#confirmRemovals();
-    await this.#reserveLabel(term);
     const evicted = await this.#evictAll(term);
     const issuedBeforeMs = chooseFenceTimeMs(evicted, clock.wallMs());
     await this.#recreate(term, [...evicted], issuedBeforeMs);
@@ -154,36 +150,6 @@ export class RecoveryFence {
     throw new ProglogError(
       "overloaded",
       "Cannot fence the transactional IDs: the removal of the members of consumer groups is not stored yet",
-    );
-  }
-
-  /**
-   * Writes the current state to the label, so that the completion can be recorded.
-   * Rejects with `overloaded`, which clients retry, if the label does not fit.
-   */
-  async #reserveLabel(term: AbortSignal): Promise<void> {
-    const { replica } = this.#raftGroup;
-    term.throwIfAborted();
-    const fence = readFence(replica.logs);
-    const result = await replica.execute(
-      fence === "requested"
-        ? createFenceRequest()
-        : createFenceCompletion(fence),
-    );
-    if (result.ok) return;
-    const remedy = 'remove a label from topic "default"';
-    if (this.#blockedTerm !== term) {
-      this.#raftGroup.warn?.(
-        `cannot admit transactional producers: ${remedy}`,
-        {
-          reason: result.message,
-        },
-      );
-    }
-    this.#blockedTerm = term;
-    throw new ProglogError(
-      "overloaded",
-      `Cannot fence the transactional IDs: ${remedy}. ${result.message}`,
     );
   }
 

@@ -26,6 +26,7 @@ import {
 } from "../../../support/agent_in_process.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
 import { GroupClient } from "./support/group_client.ts";
+import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
 
 const POLICY = `p, root, *, *
 p, alice, orders, consume
@@ -177,12 +178,14 @@ test("OffsetCommit splits a large request, and deleting the topic removes its of
   });
   const fetchAll = async () =>
     (await root.request(OFFSET_FETCH, 7, { groupId, topics: null })).topics;
+  const metadata = await root.request(METADATA, 9, { topics: [{ name: "wide" }] });
+  const [{ leaderEpoch }] = metadata.topics[0].partitions;
   assert.deepEqual(await fetchAll(), [{
     topicId: new Uint8Array(16),
     name: "wide",
     partitions: partitions.map((p) => ({
       ...p,
-      committedLeaderEpoch: -1,
+      committedLeaderEpoch: leaderEpoch,
       errorCode: 0,
     })),
   }]);

@@ -44,6 +44,9 @@ function countTo(count: number): number[] {
 
 testSingle("a slow disk delays a compressed backlog", async (broker, parts) => {
   const { time } = broker.world;
+  // The proposals then have the decompressed size, which the window counts.
+  const changes = [{ key: "compression.type", value: "uncompressed", operation: 0 }];
+  await broker.settled(broker.service.topics.configure(createTestCall(), { name: "a", changes }));
   const resume = stallDisk(broker);
   const [backlog, other] = [broker.connect(), broker.connect()];
   const count = BATCHES_PER_WINDOW + 8;

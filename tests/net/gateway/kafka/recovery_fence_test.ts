@@ -308,7 +308,7 @@ testBroker(
 );
 
 testBroker(
-  "RecoveryFence waits for a free label before it replaces any ID, and logs both steps once",
+  "RecoveryFence completes although the default topic has all of its labels, and logs that once",
   async (broker) => {
     const { group, world, node: { replica } } = broker;
     const setLabel = (n: number, value: string) =>
@@ -322,21 +322,9 @@ testBroker(
     await world.time.run(1_500);
     assert.equal(replica.sections.transactions.open.size, 0);
     await world.time.run(3_000);
-    assert.equal(
-      replica.sections.transactions.get("t")?.producerId,
-      producer.identity.producerId,
-    );
-    assert.equal(
-      await new TransactionalProducer(broker).init(),
-      KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
-    );
-    await setLabel(0, "");
-    await world.time.run(3_000);
     expiry.stop();
     await producer.assertFenced();
     await commit(broker, {});
-    assert.equal(warnings.length, 2);
-    assert.match(warnings[0][0], /remove a label from topic "default"/);
-    assert.deepEqual(warnings[1][1], { cause: "forced election", ids: 1 });
+    assert.deepEqual(warnings.map(([, fields]) => fields), [{ cause: "forced election", ids: 1 }]);
   },
 );

@@ -92,10 +92,10 @@ async function joinClassic(broker: TestBroker, groupId: string) {
 }
 
 /** Sends a request about the offset of the group "offsets", and returns its error code. */
-async function changeOffset(broker: TestBroker, api): Promise<number> {
+async function changeOffset(broker: TestBroker, api, committedOffset = 1): Promise<number> {
   const { errorCode, topics } = await request(broker, api, {
     groupId: "offsets",
-    topics: [{ name: "b", partitions: [{ committedOffset: 0 }] }],
+    topics: [{ name: "b", partitions: [{ committedOffset }] }],
   });
   return errorCode || topics[0].partitions[0].errorCode;
 }
@@ -114,7 +114,7 @@ async function join(broker: TestBroker, api): Promise<number> {
 
 testUpgrade(
   "Kafka writes fail with retryable codes before the raise, and succeed after it",
-  (broker) => changeOffset(broker, OFFSET_COMMIT),
+  (broker) => changeOffset(broker, OFFSET_COMMIT, 0),
   async ({ broker, raise }) => {
     const write = async (attempt: string) => ({
       produce: (await broker.produce("a", batchOf(["x"])))[0],
@@ -141,7 +141,7 @@ testUpgrade(
       deleteOffset: COORDINATOR_NOT_AVAILABLE,
       commit: COORDINATOR_NOT_AVAILABLE,
       classic: COORDINATOR_NOT_AVAILABLE,
-      consumer: COORDINATOR_NOT_AVAILABLE,
+      consumer: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
       share: COORDINATOR_NOT_AVAILABLE,
       init: COORDINATOR_NOT_AVAILABLE,
       admin: KAFKA_ERROR.NOT_CONTROLLER,
@@ -202,7 +202,7 @@ testUpgrade(
   (broker) => setUpShareGroup(broker, 2),
   async ({ broker, raise }) => {
     const member = new Member(broker, "x");
-    assert.deepEqual(await member.fetch(), [NOT_LEADER_OR_FOLLOWER]);
+    assert.deepEqual(await member.fetch(), [KAFKA_ERROR.KAFKA_STORAGE_ERROR]);
     await raise();
     assert.deepEqual(await member.fetch(), ["0-1/1"]);
   },

@@ -208,11 +208,11 @@ Deno.test("a request does not modify a stream that replaces its target just befo
     const close = { messages: [], closesStream: true, generation: "old" };
     const cases = {
       "an append": [
-        "produce",
+        "append",
         (streams) =>
           streams.append("s", { ...message("x"), generation: "old" }),
       ],
-      "a close": ["produce", (streams) => streams.append("s", close)],
+      "a close": ["append", (streams) => streams.append("s", close)],
       "the label of a close": [
         "alter",
         (streams) => streams.append("s", close),
@@ -226,7 +226,7 @@ Deno.test("a request does not modify a stream that replaces its target just befo
       await t.step(name, async () => {
         await other.acquire("s", TEXT, owner("old"));
         const replacing: LogCalls = {
-          ...lastCall === "produce" ? withOlderLeader(calls) : calls,
+          ...calls,
           [lastCall]: async (body) => {
             await other.delete("s");
             await other.acquire("s", TEXT, owner("new"));

@@ -63,11 +63,6 @@ export interface Call {
     get(name: string): string | undefined;
     getAll(name: string): readonly string[];
   };
-  /** The trailers of the response, if the protocol has any. Reading creates them. */
-  readonly trailers?: {
-    get(name: string): string | undefined;
-    set(name: string, value: string): unknown;
-  };
   /** The span of the request, if it is sampled. */
   trace?: Trace;
   /**

@@ -4,7 +4,6 @@
  */
 import { ProglogError } from "../../core/errors.ts";
 import { Sections } from "../../core/cluster/sections.ts";
-import { FeatureGate } from "../../core/replica/feature_gate.ts";
 import { BackupLeases } from "../../core/replica/health/backup_leases.ts";
 import { KeyWatches } from "../../core/replica/proposals/key_watches.ts";
 import type { GroupReplica } from "../../net/service/replica.ts";
@@ -101,7 +100,6 @@ export function fakeGroup(): GroupReplica {
     restoredLogs: { check: () => Promise.resolve() },
     backupLeases: new BackupLeases({ monotonicMs: () => 0 }, () => undefined),
     features: sections.features,
-    featureGate: new FeatureGate(),
     upgrade: { error: undefined, obstacle: undefined },
     levelPin: {
       status: { ...sections.features.current, pin: undefined },

@@ -178,7 +178,9 @@ test("OffsetCommit splits a large request, and deleting the topic removes its of
   });
   const fetchAll = async () =>
     (await root.request(OFFSET_FETCH, 7, { groupId, topics: null })).topics;
-  const metadata = await root.request(METADATA, 9, { topics: [{ name: "wide" }] });
+  const metadata = await root.request(METADATA, 9, {
+    topics: [{ name: "wide" }],
+  });
   const [{ leaderEpoch }] = metadata.topics[0].partitions;
   assert.deepEqual(await fetchAll(), [{
     topicId: new Uint8Array(16),

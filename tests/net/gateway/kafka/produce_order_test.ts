@@ -45,8 +45,14 @@ function countTo(count: number): number[] {
 testSingle("a slow disk delays a compressed backlog", async (broker, parts) => {
   const { time } = broker.world;
   // The proposals then have the decompressed size, which the window counts.
-  const changes = [{ key: "compression.type", value: "uncompressed", operation: 0 }];
-  await broker.settled(broker.service.topics.configure(createTestCall(), { name: "a", changes }));
+  const changes = [{
+    key: "compression.type",
+    value: "uncompressed",
+    operation: 0,
+  }];
+  await broker.settled(
+    broker.service.topics.configure(createTestCall(), { name: "a", changes }),
+  );
   const resume = stallDisk(broker);
   const [backlog, other] = [broker.connect(), broker.connect()];
   const count = BATCHES_PER_WINDOW + 8;
@@ -350,10 +356,10 @@ testSingle("a batch that is not retried blocks no other", async (broker) => {
   connection.produce("a", [batchOf(["x".repeat(MIB)])]);
   connection.produce("a", [batchOf(["x"])]);
   await broker.world.time.run(2_000);
-  assert.deepEqual([connection.errorCodes, connection.isClosed], [
-    [10, 0],
-    false,
-  ]);
+  assert.deepEqual(
+    [connection.errorCodes, connection.isClosed],
+    [[10, 0], false],
+  );
 });
 
 testSingle("no batch overtakes one for a deleted topic", async (broker) => {

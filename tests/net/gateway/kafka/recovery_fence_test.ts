@@ -325,6 +325,9 @@ testBroker(
     expiry.stop();
     await producer.assertFenced();
     await commit(broker, {});
-    assert.deepEqual(warnings.map(([, fields]) => fields), [{ cause: "forced election", ids: 1 }]);
+    assert.deepEqual(warnings.map(([, fields]) => fields), [{
+      cause: "forced election",
+      ids: 1,
+    }]);
   },
 );

@@ -92,7 +92,11 @@ async function joinClassic(broker: TestBroker, groupId: string) {
 }
 
 /** Sends a request about the offset of the group "offsets", and returns its error code. */
-async function changeOffset(broker: TestBroker, api, committedOffset = 1): Promise<number> {
+async function changeOffset(
+  broker: TestBroker,
+  api,
+  committedOffset = 1,
+): Promise<number> {
   const { errorCode, topics } = await request(broker, api, {
     groupId: "offsets",
     topics: [{ name: "b", partitions: [{ committedOffset }] }],

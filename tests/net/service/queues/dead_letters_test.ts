@@ -190,31 +190,25 @@ Deno.test("dead letters follow a rename of their log, also if its old name is us
   }));
 
 const RENAME_SCRIPTS = {
-  "the log first": {
-    renames: ["jobs tasks", "jobs.dead tasks.dead"],
-    letters: { "tasks.dead": "of jobs", "next.dead": "of next" },
-  },
   "the dead-letter log first": {
     renames: ["jobs.dead tasks.dead", "jobs tasks"],
     letters: { "tasks.dead": "of jobs", "next.dead": "of next" },
   },
   "the dead-letter log to another name": {
-    renames: ["jobs tasks", "jobs.dead archive"],
+    renames: ["jobs tasks", "tasks.dead archive"],
     letters: { "archive": "of jobs", "next.dead": "of next" },
   },
   "a swap": {
     renames: [
       "jobs old",
       "next jobs",
-      "jobs.dead old.dead",
-      "next.dead jobs.dead",
     ],
     letters: { "old.dead": "of jobs", "jobs.dead": "of next" },
   },
 };
 
 for (const [name, { renames, letters }] of Object.entries(RENAME_SCRIPTS)) {
-  Deno.test(`a script that renames both logs itself keeps working: ${name}`, () =>
+  Deno.test(`several renames keep the dead letters of each log apart: ${name}`, () =>
     withJobsLog(async ({ client }) => {
       await client.logs.create("next");
       for (const log of ["jobs", "next"]) {

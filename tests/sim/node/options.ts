@@ -297,7 +297,7 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
     ...(isRestored && { restoreAtMs: 0.6 * safetyMs }),
     ...(random.chance(0.3) && options.machineCount >= 3 && LIVENESS_MODE),
     ...(seed % DEPARTURE_PERIOD === DEPARTURE_PERIOD - 1 && DEPARTURE_MODE),
-    ...(hasUpgrade(seed) && drawUpgradeMode(seed)),
+    ...(hasUpgrade(seed) && drawUpgradeMode(options)),
   };
 }
 
@@ -471,44 +471,43 @@ function hasUpgrade(seed: number): boolean {
 }
 
 /** The workloads of every upgrade. */
-const UPGRADE_WORKLOADS: readonly WorkloadName[] = [
-  "producers",
-  "jobs",
-  "schedules",
-  "kafka_idempotent",
-  "kafka_group",
-  "transaction_operator",
-  "kafka_transactions",
-  "native_transactions",
+const UPGRADE_WORKLOADS: readonly WorkloadName[] = ["producers", "kafka_group"];
+/** The workloads of which an upgrade has one set. All at once would take minutes. */
+const UPGRADE_WORKLOAD_SETS: readonly (readonly WorkloadName[])[] = [
+  ["jobs", "kafka_idempotent"],
+  ["queue", "schedules", "share_group"],
+  ["transaction_operator", "kafka_transactions", "native_transactions"],
+  ["consumers", "direct", "http_writer", "kafka_consumer_protocol", "queue"],
 ];
 
 /**
  * Generates the options of a rolling upgrade. rolling_upgrade.ts injects all crashes and
  * partitions, because its checker must know which nodes are in contact.
  */
-function drawUpgradeMode(seed: number): Partial<NodeSimOptions> {
+function drawUpgradeMode({ seed, storage }: NodeSimOptions): Partial<NodeSimOptions> {
   const random = new SeededRandom(seed ^ 0x09ade);
-  const extraWorkload = random.pick<WorkloadName>([
-    "consumers",
-    "direct",
-    "http_writer",
-    "kafka_consumer_protocol",
-    "share_group",
-    "topic_writer",
-  ]);
+  const turn = Math.floor(seed / UPGRADE_PERIOD) % UPGRADE_WORKLOAD_SETS.length;
   return {
     ...NO_OTHER_FAULTS,
     hasUpgrade: true,
-    workloads: [...UPGRADE_WORKLOADS, extraWorkload],
+    workloads: [...UPGRADE_WORKLOADS, ...UPGRADE_WORKLOAD_SETS[turn]],
     machineCount: random.pick([3, 3, 3, 3, 4, 5]),
     safetyMs: 5_000,
+    // Frequent pack jobs would multiply the cost of a long run.
+    storage: {
+      ...storage,
+      localBytes: Math.max(16_000, storage.localBytes ?? 0),
+      eraseWithinMs: Infinity,
+      eraseEveryMs: Infinity,
+      worker: undefined,
+    },
     hasBusyNodes: false,
     limits: [],
     fsync: { kind: "always" },
     restoreAtMs: Infinity,
     largeRecordEveryMs: Infinity,
     // Transfers let upgraded nodes lead before the raise.
-    transferEveryMs: random.pick([700, 2_000]),
+    transferEveryMs: random.pick([1_000, 3_000]),
   };
 }
 

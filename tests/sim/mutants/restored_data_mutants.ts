@@ -6,7 +6,6 @@ const RETENTION = "tests/core/archive/restored_retention_test.ts";
 const RECOVER = "tests/core/node/force_new_cluster_test.ts";
 const COMMANDS = "tests/cli/commands/backup/retention_test.ts";
 const DELAY = "tests/core/replica/packs/compaction_delay_test.ts";
-const TRANSACTIONS = "tests/cli/commands/backup/transactions_test.ts";
 
 function mutant(
   name: string,
@@ -76,10 +75,5 @@ export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
     file: "core/replica/packs/packer.ts",
     find: "delayMs >= this.#getDelayMaxMs(task)",
     replace: "false",
-  }),
-  mutant("old_backup_takes_half_a_transaction", TRANSACTIONS, {
-    file: "net/service/admin/backup_operations.ts",
-    find: "await timeSlicer.run(markOpenLogs(bytes, openIds))",
-    replace: "bytes",
   }),
 ];

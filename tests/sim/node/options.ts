@@ -484,7 +484,9 @@ const UPGRADE_WORKLOAD_SETS: readonly (readonly WorkloadName[])[] = [
  * Generates the options of a rolling upgrade. rolling_upgrade.ts injects all crashes and
  * partitions, because its checker must know which nodes are in contact.
  */
-function drawUpgradeMode({ seed, storage }: NodeSimOptions): Partial<NodeSimOptions> {
+function drawUpgradeMode(
+  { seed, storage }: NodeSimOptions,
+): Partial<NodeSimOptions> {
   const random = new SeededRandom(seed ^ 0x09ade);
   const turn = Math.floor(seed / UPGRADE_PERIOD) % UPGRADE_WORKLOAD_SETS.length;
   return {

@@ -3,11 +3,19 @@ import assert from "node:assert/strict";
 import { simulateNodes } from "./node_simulation.ts";
 
 /** The events that show that an upgrade has happened under load. */
-const COMMON_EVENTS = ["upgrade_step", "upgrade_raised", "crash"];
+const COMMON_EVENTS = [
+  "upgrade_step",
+  "upgrade_raised",
+  "crash",
+  "kafka_joined",
+];
 
+/** One seed for each set of workloads, and the events that it must cover. */
 const SEEDS = [
-  { seed: 20_007, events: [] },
-  { seed: 20_017, events: [] },
+  { seed: 20_047, events: ["job_found_done", "upgrade_leader_below_level"] },
+  { seed: 20_037, events: ["job_done", "upgrade_rollback"] },
+  { seed: 20_057, events: ["schedule_ran"] },
+  { seed: 20_067, events: ["transaction_commit"] },
 ];
 
 for (const { seed, events } of SEEDS) {

@@ -2,9 +2,10 @@
  * Decides whether the runtime has verified that the sender of a certificate holds its
  * private key.
  *
- * Deno's `node:tls` skips the signature of the handshake if its parser, webpki, rejects
- * the version or the encoding of the certificate. Anyone can change the encoding of a
- * public certificate without invalidating it. A connection therefore proves nothing
+ * In Deno 2.9.6, `node:tls` skips the signature of the handshake if its parser, webpki,
+ * rejects the version or the encoding of the certificate. The agent's version of Deno
+ * checks it, but the client library runs on its user's. Anyone can change the encoding
+ * of a public certificate without invalidating it. A connection therefore proves nothing
  * unless its certificate has the exact form that this file describes, which is at
  * least as strict as that parser.
  */

@@ -22,9 +22,7 @@ export interface Endpoint extends Credentials {
 
 const DAY_MS = 86_400_000;
 const NOT_SIGNED = /not signed by the given CA/;
-/** The runtime fails to parse some of these certificates, depending on their bytes. */
-const NOT_STRICT =
-  /cannot be checked: it is (not in strict DER form|malformed)/;
+const NOT_PROVED = /has not proved/;
 const NOT_VERSION_3 = /cannot be checked: it is not X.509 version 3/;
 
 const hex = (text: string) => Buffer.from(text, "hex");
@@ -143,7 +141,7 @@ const withLongLength = issueLeaf(ca, {
 
 /** Endpoints that lack the key of their certificate. */
 const WITHOUT_KEY: Endpoint[] = [
-  { name: "the certificate", ...copyOf(leaf.der), reason: /has not proved/ },
+  { name: "the certificate", ...copyOf(leaf.der), reason: NOT_PROVED },
   ...Object.entries({
     "a long outer length": der(0x30, leaf.parts, 1),
     "a long length of the algorithm": sequence(
@@ -164,10 +162,10 @@ const WITHOUT_KEY: Endpoint[] = [
     "a value after the signature": sequence(...leaf.parts, hex("0500")),
     "a value after the certificate": Buffer.concat([leaf.der, hex("0500")]),
     "a signed long length": withLongLength.der,
-  }).map(([name, der]) => ({ name, ...copyOf(der), reason: NOT_STRICT })),
+  }).map(([name, der]) => ({ name, ...copyOf(der), reason: NOT_PROVED })),
   { name: "a unique ID", ...copyOf(withUniqueId.der), reason: /be checked/ },
-  { name: "version 1", ...copyOf(version1.der), reason: NOT_VERSION_3 },
-  { name: "a version 1 CA", ...copyOf(oldCa.der), reason: NOT_VERSION_3 },
+  { name: "version 1", ...copyOf(version1.der), reason: NOT_PROVED },
+  { name: "a version 1 CA", ...copyOf(oldCa.der), reason: NOT_PROVED },
   { name: "no certificate at all", ...copyOf(hex("3000")), reason: /checked/ },
   {
     name: "another encoding and a malformed intermediate",

@@ -27,7 +27,6 @@ import {
   text,
   whenPresent,
 } from "../../core/text/arguments.ts";
-import { warnOnce } from "../os/options.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import type { Clock } from "../../core/env.ts";
 import type { Trace } from "../../core/trace.ts";
@@ -50,10 +49,6 @@ import {
 import { CredentialSource } from "./credential_source.ts";
 import { type ClientDial, closedError } from "./connections.ts";
 import type { Locate } from "./routing.ts";
-import {
-  describeLevelRaise,
-  type FeatureLevelRaise,
-} from "../../core/cluster/features/level_raise.ts";
 import { checkArgumentCount } from "./arguments.ts";
 
 /** Client options with explicit addresses and certificates. */
@@ -111,19 +106,6 @@ export interface ClientOptions {
    */
   readonly onUnreachable?: (error: ProglogError) => void;
   /**
-   * Called when a request has raised the cluster's feature level, which ends the
-   * rollback to older versions, and when a dry run finds that it would. By default the
-   * client emits a process warning. Agents before 0.8.0 do not report a raise.
-   */
-  readonly onFeatureLevelRaise?: (raise: FeatureLevelRaise) => void;
-  /**
-   * Called before a request raises the feature level. It rejects to fail the request.
-   * @internal
-   */
-  readonly confirmFeatureLevelRaise?: (
-    raise: FeatureLevelRaise,
-  ) => Promise<void>;
-  /**
    * Returns the W3C `traceparent` of the caller's current span. It is called
    * for each request, and agents with tracing enabled record their spans as its
    * children.
@@ -167,10 +149,6 @@ const CLIENT_OPTION_CHECKS = {
   messageBytesMax: optional(limit),
   clusterId: omittable(nonEmptyText),
   onUnreachable: optional(callback<(error: ProglogError) => void>()),
-  onFeatureLevelRaise: optional(callback<(raise: FeatureLevelRaise) => void>()),
-  confirmFeatureLevelRaise: internal(
-    callback<(raise: FeatureLevelRaise) => Promise<void>>(),
-  ),
   traceparent: optional(callback<() => string | undefined>()),
   onDial: internal(callback<() => void>()),
   onRepeatedChange: internal(callback<() => void>()),
@@ -261,8 +239,6 @@ export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
     reconnectTimeoutMs: options.timeoutMs ?? Infinity,
     clusterId: options.clusterId,
     readsFromAddrs: options.readsFromAddrs,
-    onFeatureLevelRaise: options.onFeatureLevelRaise ?? warnOfLevelRaise,
-    confirmFeatureLevelRaise: options.confirmFeatureLevelRaise,
     onRepeatedChange: options.onRepeatedChange,
     clock,
     scheduler: createScheduler(),
@@ -277,12 +253,6 @@ export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
       trace: options.trace ??
         (options.traceparent && createPropagatingTrace(options.traceparent)),
     }),
-  });
-}
-
-function warnOfLevelRaise(raise: FeatureLevelRaise): void {
-  warnOnce(`a request ${describeLevelRaise(raise)}`, {
-    code: "PROGLOG_FEATURE_LEVEL",
   });
 }
 

@@ -242,7 +242,6 @@ export type {
   RecordWithHeaderMap,
   TombstoneRecord,
 } from "../../core/log/record/record_input.ts";
-export type { FeatureLevelRaise } from "../../core/cluster/features/level_raise.ts";
 export type { Accepted } from "../../core/cluster/proposal.ts";
 export type { Appended } from "./records.ts";
 export type { DecodedRecord } from "../../core/log/record/record_walk.ts";

@@ -14,7 +14,7 @@ import {
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { isProglogError } from "../../core/errors.ts";
 import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
 import { Logs } from "../rpc/gen/proglog/v1/logs_pb.ts";
 import {
@@ -348,21 +348,6 @@ function checkPartitionCount(value: unknown, name: string): number {
     actual: `${count}`,
     expected: `1 to ${PARTITION_COUNT_MAX} partitions`,
   });
-}
-
-/**
- * Returns the error for an action that the leader is too old for.
- * @internal
- */
-export function olderLeaderError(
-  action: string,
-  version: string = "0.6.0",
-): ProglogError {
-  return new ProglogError(
-    "invalid_argument",
-    `Cannot ${action}: the leader runs a version before ${version}`,
-    { details: { kind: "older_agent" }, outcome: "not_done" },
-  );
 }
 
 function toDefinition(

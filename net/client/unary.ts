@@ -52,8 +52,6 @@ export interface CallPolicy {
    * half of the timeout on another agent.
    */
   readonly failsOverToLeader?: boolean;
-  /** The highest feature level to which the call may raise the cluster. Defaults to any. */
-  readonly featureLevelMax?: number | undefined;
   /** The monotonic time from which the timeout counts. Defaults to now. */
   readonly startedMs?: number | undefined;
   /** Called with the address of the agent before each attempt. */

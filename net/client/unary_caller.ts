@@ -7,33 +7,11 @@ import { type RetryEnvironment, RetryState } from "./retry.ts";
 import { awaitWithHealthChecks, type ConnectionPool } from "./routing.ts";
 import { type CallPolicy, type UnaryCall, unresponsiveError } from "./unary.ts";
 import { isFencedMethod, type WriteFence } from "./write_fence.ts";
-import { FEATURE_LEVEL_MAX } from "../../core/call_headers.ts";
-import { Metadata } from "../protocol/grpc/metadata.ts";
-import { watchLevelRaise } from "../rpc/level_raise.ts";
-import {
-  type FeatureLevelRaise,
-  findDeclinedRaise,
-} from "../../core/cluster/features/level_raise.ts";
 
 /** Maximum time before a call fails over to the leader, however long its timeout. */
 const FAILOVER_DELAY_MAX_MS = 60_000;
 
-/**
- * The callbacks for requests that raise the feature level.
- * @internal
- */
-export interface LevelRaiseHooks {
-  /** Called after a request has raised the level, or would have without a dry run. */
-  readonly onFeatureLevelRaise?:
-    | ((raise: FeatureLevelRaise) => void)
-    | undefined;
-  /** Called before a request raises the level. It rejects to fail the request. */
-  readonly confirmFeatureLevelRaise?:
-    | ((raise: FeatureLevelRaise) => Promise<void>)
-    | undefined;
-}
-
-interface CallerEnvironment extends RetryEnvironment, LevelRaiseHooks {
+interface CallerEnvironment extends RetryEnvironment {
   /** Time limit of each call, including retries. */
   readonly timeoutMs: number;
 }
@@ -43,10 +21,6 @@ export class UnaryCaller {
   readonly #env: CallerEnvironment;
   readonly #pool: ConnectionPool;
   readonly #fence: WriteFence;
-  /** The latest confirmation. Concurrent calls share it, so that the user is asked once. */
-  #confirmation:
-    | { readonly level: number; readonly reply: Promise<void> }
-    | undefined;
 
   constructor(env: CallerEnvironment, pool: ConnectionPool, fence: WriteFence) {
     this.#env = env;
@@ -59,39 +33,7 @@ export class UnaryCaller {
    * unresponsive servers until the timeout, but by default fails immediately if
    * every server refuses the connection.
    */
-  call(
-    policy: CallPolicy,
-    path: string,
-    request: Uint8Array,
-  ): Promise<Uint8Array> {
-    const confirm = this.#env.confirmFeatureLevelRaise;
-    if (confirm === undefined) {
-      return this.#callWithRetries(policy, path, request);
-    }
-    const attempt = (featureLevelMax: number): Promise<Uint8Array> =>
-      this.#callWithRetries({ ...policy, featureLevelMax }, path, request)
-        .catch(async (error) => {
-          const raise = findDeclinedRaise(error);
-          if (raise === undefined || raise.level <= featureLevelMax) {
-            throw error;
-          }
-          const { level } = raise;
-          if ((this.#confirmation?.level ?? 0) < level) {
-            const previous = this.#confirmation?.reply ?? Promise.resolve();
-            this.#confirmation = {
-              level,
-              reply: previous.then(() => confirm(raise)),
-            };
-          }
-          await this.#confirmation?.reply;
-          // The wait for the user does not count against the timeout.
-          policy = { ...policy, startedMs: undefined };
-          return await attempt(level);
-        });
-    return attempt(0);
-  }
-
-  async #callWithRetries(
+  async call(
     policy: CallPolicy,
     path: string,
     request: Uint8Array,
@@ -158,7 +100,7 @@ export class UnaryCaller {
    */
   async #attemptUnary(
     { client, address }: Route,
-    { kind, isRepeatable, failsOverToLeader, featureLevelMax }: CallPolicy,
+    { kind, isRepeatable, failsOverToLeader }: CallPolicy,
     { path, request, deadlineMs, sharedHeader }: UnaryCall,
   ): Promise<Uint8Array> {
     const pool = this.#pool;
@@ -181,19 +123,11 @@ export class UnaryCaller {
         },
       )
       : undefined;
-    const headers = featureLevelMax !== undefined &&
-      { metadata: Metadata.of({ [FEATURE_LEVEL_MAX]: `${featureLevelMax}` }) };
-    const response = watchLevelRaise(
-      (onTrailers) =>
-        client.unary(path, request, {
-          deadlineMs,
-          signal,
-          onTrailers,
-          sharedHeader,
-          ...headers,
-        }),
-      (raise) => this.#env.onFeatureLevelRaise?.(raise),
-    );
+    const response = client.unary(path, request, {
+      deadlineMs,
+      signal,
+      sharedHeader,
+    });
     try {
       return await awaitWithHealthChecks(response, {
         ...this.#env,

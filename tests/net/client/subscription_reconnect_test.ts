@@ -346,21 +346,3 @@ for (
     await client.close();
   });
 }
-
-Deno.test("a subscription for a consumer group reports an agent that is too old", async () => {
-  const cluster = new MemoryCluster(["a"]);
-  const message =
-    'Invalid cursor name "": expected up to 200 letters, digits and ._-/';
-  const client = createScriptedClient(cluster, [
-    () => Promise.reject(new ProglogError("invalid_argument", message)),
-  ]);
-  const subscription = client.subscribe({
-    cursor: "kafka/g",
-    consumerGroup: "g",
-  });
-  await assert.rejects(
-    subscription.batches().next(),
-    /Cannot read as a consumer group: the node's version/,
-  );
-  await client.close();
-});

@@ -1,5 +1,6 @@
 /** Tests workers of a topic, in the client and the CLI, against a real agent. */
 import assert from "node:assert/strict";
+import { getHeadroom } from "../../../core/cluster/tables.ts";
 import { QUEUE_COUNT_MAX } from "../../../core/limits.ts";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Job, TopicWorkOptions } from "../../../net/client/mod.ts";
@@ -88,7 +89,8 @@ Deno.test("a worker of a topic", async (t) => {
   await t.step("creates no queue if the topic needs too many", async () => {
     await client.topics.create("d", { partitionCount: 2 });
     const topic = await client.topics.describe("d", { partitions: true });
-    const others = Array(QUEUE_COUNT_MAX - 1).fill({
+    const count = QUEUE_COUNT_MAX + getHeadroom(QUEUE_COUNT_MAX) - 1;
+    const others = Array(count).fill({
       log: "e",
       queue: "other",
     });

@@ -140,7 +140,7 @@ Deno.test("parseProperties() reads back any escaped value", async () => {
     const lines = values.map((it, n) =>
       `k${n}=${it.replace(/[^\w]/g, escape)}\n`
     );
-    const properties = parseProperties(Buffer.from(lines.join("\n")));
+    const properties = parseProperties(lines.join("\n"));
     assert.deepEqual([...properties.values()], values);
   }));
 });

@@ -27,13 +27,5 @@ export const CALLER_DEADLINE = "proglog-caller-deadline";
 /** The kind and ID of the credential of the client whose request a node forwards. */
 export const CREDENTIAL = "proglog-credential";
 
-/**
- * The highest feature level to which a request may raise the cluster. With 0 it may
- * not raise the level, and without the header it may raise it to any level.
- */
-export const FEATURE_LEVEL_MAX = "proglog-feature-level-max";
-/** The trailer of a request that raised the feature level, or would in a dry run. */
-export const FEATURE_LEVEL_RAISE = "proglog-feature-level-raise";
-
 /** The stamp that orders a write after the earlier ones of its client. */
 export const WRITE_FENCE = "proglog-write-fence";

@@ -7,7 +7,6 @@ import { Ownership } from "./archive/ownership.ts";
 import { scheduleDiskProbe } from "./loop/disk_probe.ts";
 import { DiskSpace } from "./disk_space.ts";
 import { ExpiryClock } from "./retention/expiry_clock.ts";
-import { FeatureGate } from "./feature_gate.ts";
 import type { Fence } from "./health/fence.ts";
 import { createKeyIndex, KeyIndexer } from "./reads/keys/key_indexer.ts";
 import { LeaderPreference } from "./loop/leader_preference.ts";
@@ -72,7 +71,6 @@ interface RequestLayer extends StorageLayer {
   readonly requests: PendingRequests;
   readonly reader: ReplicaReader;
   readonly keyIndexer: KeyIndexer;
-  readonly featureGate: FeatureGate;
   readonly upgrade: LevelUpgrade;
   readonly levelPin: LevelPin;
   readonly restoreCommands: RestoreCommands;
@@ -267,7 +265,6 @@ function addRequestLayer(
     requests,
     reader,
     keyIndexer,
-    featureGate: new FeatureGate(),
     upgrade,
     levelPin: new LevelPin({ options, sections, proposals, loop }),
     restoreCommands,

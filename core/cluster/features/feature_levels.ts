@@ -8,7 +8,6 @@ import {
   LEVELS,
   type LevelVersion,
 } from "../../migration/levels.ts";
-import type { ErrorKind } from "../../error_kinds.ts";
 import type { SectionTag } from "../replicated_state.ts";
 import {
   ACCESS,
@@ -222,13 +221,6 @@ export const SUPPORTED_LEVEL: number = CURRENT_LEVEL.level;
 
 /** The level of the previous release, with whose nodes this one can form a cluster. */
 export const PREVIOUS_RELEASE_LEVEL = 15;
-
-/** The values of `details.kind` with which `checkLevelIncrease` refuses a level. */
-export const LEVEL_ERROR_KINDS: readonly unknown[] = [
-  "feature_pinned",
-  "feature_unconfirmed",
-  "feature_unsupported",
-] satisfies ErrorKind[];
 
 /** Parses a level in a label or a gossip tag. Returns undefined if it is invalid. */
 export function parseLevel(text: string | undefined): number | undefined {

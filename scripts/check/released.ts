@@ -1,7 +1,7 @@
 /**
- * The released versions that this version must stay compatible with. Their
- * sources are read from the git history, so a change to the current code cannot
- * alter the baseline that it is checked against.
+ * The releases of proglog. tests/formats opens the data of each, and tests/compat runs
+ * the last one. Its sources are read from the git history, so a change to the current
+ * code cannot alter the baseline that it is checked against.
  */
 import { join } from "node:path";
 

@@ -5,7 +5,7 @@
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import type { Change } from "./changes.ts";
-import { type Release, RELEASES } from "./released.ts";
+import { LAST_RELEASE, type Release, RELEASES } from "./released.ts";
 import { FIRST_FIXED_SEED, type SimulatorPlan, SIMULATORS } from "./seeds.ts";
 import type { Phase, Step } from "./steps.ts";
 import {
@@ -160,7 +160,7 @@ function listSteps(
       const env = {
         PROGLOG_BIN: EXECUTABLE,
         TEST_RELEASES: Deno.env.get("TEST_RELEASES") ||
-          RELEASES.at(-1)!.version,
+          LAST_RELEASE.version,
       };
       return { concurrent: addVariables(createProcessSteps("ci"), env) };
     }
@@ -349,7 +349,7 @@ export function takeShard<T>(
 }
 
 /**
- * Returns the versions to test against: those in the comma-separated list
+ * Returns the releases whose data tests/formats opens: those in the comma-separated list
  * `TEST_RELEASES` if it is set, else all releases.
  */
 export function getTestReleases(): Release["version"][] {

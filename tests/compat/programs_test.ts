@@ -14,7 +14,10 @@ import {
   programFile,
   runProgram,
 } from "./support/old_programs.ts";
-import { testWithRelease } from "./support/released_program.ts";
+import {
+  buildExecutable,
+  testWithRelease,
+} from "./support/released_program.ts";
 import { CURRENT_SOURCES } from "./support/surface.ts";
 
 const JQ = {
@@ -29,7 +32,7 @@ testWithRelease(
     Workspace.use(async (workspace) => {
       const clients = {
         current: { sources: CURRENT_SOURCES, program: program() },
-        release,
+        release: { ...release, program: [await buildExecutable()] },
       };
       for (const [name, client] of Object.entries(clients)) {
         for (const file of PROGRAM_FILES) {

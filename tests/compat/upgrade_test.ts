@@ -97,16 +97,7 @@ testWithRelease(
     }),
 );
 
-const LAST_STEPS = {
-  "is drained": (upgrade: DocumentedUpgrade) => upgrade.run("replace", LAST),
-  async "gets SIGTERM"(upgrade: DocumentedUpgrade) {
-    await upgrade.run("stop", LAST);
-    await upgrade.untilLevel(SUPPORTED_LEVEL);
-    await upgrade.run("start", LAST);
-  },
-};
-
-for (const [event, replaceLast] of Object.entries(LAST_STEPS)) {
+for (const event of ["gets SIGTERM", "is drained"]) {
   testWithRelease(
     `the level rises under load when the last old node ${event}`,
     () =>
@@ -115,8 +106,11 @@ for (const [event, replaceLast] of Object.entries(LAST_STEPS)) {
         const upgrade = await DocumentedUpgrade.start(workspace, options);
         await using load = await UpgradeLoad.start(upgrade.cluster);
         assert.equal(await upgrade.level(), PREVIOUS_RELEASE_LEVEL);
-        await replaceLast(upgrade);
+        if (event === "gets SIGTERM") await upgrade.run("stop", LAST);
+        else await upgrade.cluster.run("cluster", "drain", LAST);
         await upgrade.untilLevel(SUPPORTED_LEVEL);
+        await upgrade.run("stop", LAST);
+        await upgrade.run("start", LAST);
         await load.check();
       }),
   );

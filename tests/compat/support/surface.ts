@@ -152,7 +152,7 @@ async function collectStaticSurface(sources: string): Promise<SurfaceEntry[]> {
  * compared.
  */
 const HISTORY_DEPENDENT_KEYS =
-  /(explanations|events|findings|failed_checks)\[\]|labels\.copy/;
+  /(explanations|events|findings|failed_checks)\[\]|\.tags\./;
 
 /** Returns the keys and value types of all JSON output. */
 function collectJsonKeys(

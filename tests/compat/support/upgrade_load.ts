@@ -107,13 +107,15 @@ export class UpgradeLoad implements AsyncDisposable {
 }
 
 function startProducer(client: ProglogClient, cluster: Cluster): Application {
+  const producer = client.producer();
   const acknowledged: { value: string; offset: number }[] = [];
   return {
     async step(n) {
-      const { offset } = await client.produce(`${n}`);
+      const { offset } = await producer.send(`${n}`);
       acknowledged.push({ value: `${n}`, offset });
     },
     async check() {
+      await producer.close();
       for (const name of cluster.names) {
         checkHistory(await readNode(cluster, name), [acknowledged]);
       }

@@ -117,7 +117,9 @@ export class UpgradeChecker {
     this.#isRaiseProposed = true;
     let upgradedCount = 0;
     for (const [node, contacts] of this.#contacts) {
-      const isUpgraded = node === leader ||
+      // A node responds before its start has ended and its contact is recorded.
+      const isUpgraded =
+        (node.release === "current" && node.agent !== undefined) ||
         contacts.some(({ release, toMs }) =>
           release === "current" && toMs > nowMs - ABSENCE_NOTICED_MS
         );

@@ -12,7 +12,7 @@ import {
   QUEUE,
   testQueue,
 } from "./queue_fixture.ts";
-import { countWaiting, MOVE_MS } from "./store/store_fixture.ts";
+import { breakStore, countWaiting, MOVE_MS } from "./store/store_fixture.ts";
 import { QUEUES } from "../../../../core/cluster/section_tags.ts";
 
 const BY_KEY = { isByKey: true };
@@ -165,21 +165,46 @@ testQueue(
   BY_KEY,
 );
 
-testQueue("a sweep does not assign a running job again", async (fixture) => {
-  leadWithMemory(fixture, 40);
-  await fixture.add(20, { delayMs: DAY_MS });
-  await fixture.add(1);
-  await fixture.add(1, { delayMs: 2_000 });
-  const worker = await fixture.join("w", { capacity: 10 });
-  await fixture.time.run(2_100);
-  assert.deepEqual(
-    [formatJobs(worker), fixture.stats.delayed],
-    [[
-      "20/1",
-      "21/1",
-    ], 20],
-  );
-});
+testQueue(
+  "a delayed job does not overtake a deferred one with the same key",
+  async (fixture) => {
+    const { time } = fixture;
+    leadWithMemory(fixture, 16);
+    await fixture.add(3, { delayMs: DAY_MS });
+    await fixture.add(1, { key: "k", delayMs: 100_000 });
+    await time.settled(fixture.queue.waitForScan());
+    await time.settled(fixture.queue.applyOperatorResults(
+      [0, 1, 2].map((offset) => ({ offset, outcome: "done" })),
+    ));
+    await fixture.add(1, { key: "k", delayMs: 100_000 });
+    // A ready job postpones the sweep until both jobs are due.
+    await fixture.add(1);
+    await time.settled(fixture.queue.waitForScan());
+    await time.run(110_000);
+    const worker = await fixture.join("w", { capacity: 10 });
+    assert.deepEqual(formatJobs(worker).sort(), ["3/1", "5/1"]);
+  },
+  BY_KEY,
+);
+
+testQueue(
+  "a running job is not assigned again when a delayed one becomes due",
+  async (fixture) => {
+    leadWithMemory(fixture, 40);
+    await fixture.add(20, { delayMs: DAY_MS });
+    await fixture.add(1);
+    await fixture.add(1, { delayMs: 2_000 });
+    const worker = await fixture.join("w", { capacity: 10 });
+    await fixture.time.run(2_100);
+    assert.deepEqual(
+      [formatJobs(worker), fixture.stats.delayed],
+      [[
+        "20/1",
+        "21/1",
+      ], 20],
+    );
+  },
+);
 
 testQueue(
   "queues at the memory limit do not starve another, and continue when memory is free",
@@ -193,6 +218,7 @@ testQueue(
         name,
         ...BY_KEY,
       });
+      breakStore(queue);
       full.push({ queue, worker: await fixture.join("w", { capacity: 2 }) });
     }
     const last = full.pop();
@@ -224,24 +250,26 @@ testQueue(
     leadWithMemory(fixture, 40);
     await fixture.add(100, { delayMs: DAY_MS });
     await time.settled(fixture.queue.waitForScan());
-    await time.settled(
-      fixture.queue.applyOperatorResults([
-        { offset: 70, outcome: "released" },
-        { offset: 80, outcome: "dead" },
-      ]),
-    );
-    await time.run(1_100);
-    assert.deepEqual(
-      [fixture.queue.firstReady?.offset, fixture.stats.delayed],
-      [70, 98],
-    );
+    const decide = async (offset, outcome) => {
+      await time.settled(
+        fixture.queue.applyOperatorResults([{ offset, outcome }]),
+      );
+      await time.run(1_100);
+    };
+    await decide(80, "dead");
+    assert.equal(fixture.stats.delayed, 99);
     await time.settled(log.trim(50));
+    fixture.queue.pump.wake();
     await time.run(1_500);
-    assert.deepEqual(
-      [fixture.state.deletedCount, fixture.stats.delayed],
-      [50, 48],
-    );
+    assert.equal(fixture.stats.delayed, 49);
     assert.ok(fixture.queue.estimateDueMs(50) > time.wallMs());
+    await decide(70, "released");
+    const worker = await fixture.join("w");
+    await time.run(MOVE_MS);
+    assert.deepEqual(
+      [formatJobs(worker), fixture.state.deletedCount, fixture.stats.delayed],
+      [["70/1"], 50, 48],
+    );
   },
 );
 

@@ -1,6 +1,7 @@
 /** Tests job IDs and results through the RPCs, on three replicas in virtual time. */
 import assert from "node:assert/strict";
 import { fromBinary, fromJson, toBinary, toJson } from "@bufbuild/protobuf";
+import { deadLetterLogName } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { JOB_ID_HEADER } from "../../../../core/log/record/job_headers.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
@@ -266,20 +267,28 @@ Deno.test("DiscardJobs with drop cancels the open jobs of several partitions by 
   }));
 
 Deno.test("RequeueLetters moves an ID with a job that it appends, but not to a record that only has its header", () =>
-  withQueue(async ({ client, call, add, work, get }) => {
+  withQueue(async ({ client, fixture, call, add, work, get }) => {
     await add(["a"]);
     await client.produce([toRecord("a")], { log: LOG });
     await work(failed("DEAD", "real"), failed("DEAD", "copy"));
     const copy = await get("", { log: LOG, offset: 1, waitMs: 60_000 });
     assert.equal(copy.id, undefined);
     assert.equal((await get("", { log: LOG, offset: 0 })).id, "a");
-    // No store takes the jobs of a queue that has been deleted, so they are appended.
-    await client.cursors.delete({ log: LOG, cursor: queue });
+    // A copy of a letter matches no death in the queue, so its job is appended.
+    const log = deadLetterLogName(LOG);
+    const copies = await Array.fromAsync(
+      client.records({ log, consistency: "linearizable" }),
+      ({ key, value, headers }) => ({ key, value, headers }),
+    );
+    const { replica } = fixture.cluster.leader.group;
+    const letters = replica.logById(replica.logs.findId(log));
+    await letters.propose({ records: encodeRecords(copies), count: 2 });
+    await letters.trim(2);
     await call("requeueLetters", { log: LOG });
-    await client.queues.put({ log: LOG, queue, start: "earliest" });
     assert.partialDeepStrictEqual(await get("a"), {
       offset: "2",
       state: "JOB_STATE_READY",
+      reason: "real",
     });
   }));
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { whenWarm } from "../../../../core/cold_read.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../../core/limits.ts";
 import { DAY_MS, formatJobs, testQueue } from "./queue_fixture.ts";
+import { breakStore } from "./store/store_fixture.ts";
 
 for (
   const [name, waiting] of [
@@ -46,8 +47,9 @@ for (
 }
 
 testQueue(
-  "a queue without a store reports when waiting jobs reach its limit, and continues with those that it has",
+  "a queue that cannot write to its store reports when waiting jobs reach its limit, and continues with those that it has",
   async (fixture) => {
+    breakStore(fixture.queue);
     await fixture.add(QUEUE_WAITING_JOBS_MAX + 5_000, { key: "k" });
     const worker = await fixture.join("w");
     await fixture.time.settled(fixture.queue.waitForScan());

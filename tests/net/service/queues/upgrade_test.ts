@@ -99,7 +99,10 @@ Deno.test("a leader starts its work on jobs when it raises the feature level wit
       move: isDone,
     });
     assert.deepEqual(observe(replica), all(false));
-    assert.equal((await cluster.settled(client.queues.list())).length, 3);
+    assert.equal(
+      (await cluster.settled(Array.fromAsync(client.queues.list()))).length,
+      3,
+    );
 
     for (const [id, member] of announced) group.announced.set(id, member);
     await world.time.run(7_000);

@@ -1,6 +1,7 @@
 /** Helpers for the tests of a queue's store. They take the `Fixture` of a queue. */
 import assert from "node:assert/strict";
 import { countWaitingJobs } from "../../../../../core/cluster/queues/store_state.ts";
+import { ProglogError } from "../../../../../core/errors.ts";
 import { withNotBefore } from "../../../../../core/log/record/job_headers.ts";
 import { encodeRecords } from "../../../../../core/log/record/record.ts";
 import { STORED_RECORD_BYTES_MAX } from "../../../../../net/service/queues/store/store_format.ts";
@@ -36,6 +37,12 @@ export async function addOversizedJob({ log, time }, { key, delayMs }) {
     headers: delayMs ? withNotBefore([], time.wallMs() + delayMs) : [],
   }]);
   await time.settled(log.propose({ records, count: 1 }));
+}
+
+/** Makes every write to the store of a queue fail, so that its jobs stay in memory. */
+export function breakStore({ storeWriter }) {
+  const error = new ProglogError("disk_full", "The disk is full");
+  storeWriter.run = () => Promise.reject(error);
 }
 
 /** Sets the wall clock ahead, and lets the queue notice it. */

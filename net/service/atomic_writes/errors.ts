@@ -77,7 +77,10 @@ export function toError(
   request: TransactRequest,
 ): ProglogError {
   const { producerId, sequence } = request;
-  if (failure.kind === "key_table_full") return keyTableFullError();
+  assert(
+    failure.kind !== "key_table_full",
+    "A transaction has added a key to the replicated table",
+  );
   if (failure.kind === "ledger_missing") return ledgerMissingError();
   assert(
     failure.kind !== "store_conflict",
@@ -110,15 +113,6 @@ export function toError(
     details: { ...details, decision: "rejected" },
     outcome: "not_done",
   });
-}
-
-/** Returns the error for the stored result of a request that an old entry has rejected. */
-function keyTableFullError(): ProglogError {
-  return new ProglogError(
-    "conflict",
-    "Cannot store the idempotency key: its table was full when the request was decided; send a new request",
-    { outcome: "not_done" },
-  );
 }
 
 function keyReusedError(): ProglogError {

@@ -33,10 +33,10 @@ export async function checkAccess(
     if (index >= 0) entries.splice(index, 1);
     return index < 0;
   });
-  assert.deepEqual({ missing, unexpected: entries }, {
-    missing: [],
-    unexpected: [],
-  });
+  assert.deepEqual(
+    { missing, unexpected: entries },
+    { missing: [], unexpected: [] },
+  );
 }
 
 /** Logs in, and returns the error code and the topics that the user can see. */

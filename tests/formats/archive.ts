@@ -4,13 +4,14 @@
  * `expected.json`.
  */
 import assert from "node:assert/strict";
-import { cpSync, existsSync } from "node:fs";
+import { cpSync, existsSync, readdirSync } from "node:fs";
 import { encodeRecords } from "../../core/log/record/record.ts";
 import { createClient, type ProglogClient } from "../../net/client/mod.ts";
 import {
   decodeProduceResponse,
   encodeProduceRequest,
 } from "../../net/rpc/log_messages.ts";
+import { createTarball } from "../../scripts/release/tarball.ts";
 import {
   type AgentProcess,
   program,
@@ -18,12 +19,14 @@ import {
   until,
   Workspace,
 } from "../e2e/support/process.ts";
+import { listFiles } from "../e2e/support/storage.ts";
 import { freePort } from "../support/free_port.ts";
 import { KafkaClient } from "../support/kafka_client.ts";
 import type { ExpectedCall } from "./calls.ts";
 import type { ClusterContents } from "./contents.ts";
 import type { NodeInvitation } from "./invitations.ts";
 import { KafkaApi } from "./kafka_api.ts";
+import { extractArchive, getTarballPath } from "./tarballs.ts";
 import type { ExpectedKafka } from "./topics.ts";
 import type { ExpectedTransactions } from "./transactions.ts";
 
@@ -38,21 +41,25 @@ export interface ArchiveCase extends ClusterContents {
   readonly nodes: readonly string[];
   /** A backup file to restore instead of opening data directories. */
   readonly backup?: string;
+  /** Additional flags of `backup restore`. */
+  readonly restoreOptions?: readonly string[];
+  /** The stored pin, which the agents must refuse until a flag overrules it. */
+  readonly pin?: number;
+  /** The data directory of a second cluster, whose Kafka port commands call @SOURCE@. */
+  readonly kafkaSource?: string;
   /** Whether the cluster uses the directory of object_store.ts. */
   readonly hasStore?: boolean;
   /**
-   * Whether the cluster needs `storage claim` before it uses the object store.
+   * Whether the cluster needs `repair claim` before it uses the object store.
    * Since 0.6.0, an agent that has used the store detects that its extracted data
    * directory is a copy.
    */
   readonly needsClaim?: boolean;
   /** The time to which the object store is restored. Defaults to its end. */
   readonly restoreTo?: string;
-  /** The feature level of the data, which an upgrade must not change. */
-  readonly featureLevel?: number;
   readonly kafka?: ExpectedKafka;
   readonly transactions?: ExpectedTransactions;
-  /** Calls that precede all other checks, because sessions of groups expire. */
+  /** Calls that precede all other checks, such as those of sessions that expire. */
   readonly firstCalls?: readonly ExpectedCall[];
   readonly calls?: readonly ExpectedCall[];
   /** All stored users, credentials and rules. */
@@ -115,10 +122,12 @@ export class Archive {
   readonly directory: string;
   /** Whether `start` adds a plaintext Kafka listener. */
   hasPlaintext = false;
+  /** The command line of the agents and of `runInDirectory`. */
+  program: readonly string[] = program();
   readonly #kafkaPorts = new Map<AgentProcess, number>();
   readonly #plaintextPorts = new Map<AgentProcess, number>();
 
-  constructor(workspace: Workspace, version: string) {
+  private constructor(workspace: Workspace, version: string) {
     this.#workspace = workspace;
     this.directory = Deno.makeTempDirSync({
       dir: workspace.directory,
@@ -126,32 +135,39 @@ export class Archive {
     });
   }
 
-  /** Returns the path of a version's archive file. */
-  static tarballPath(version: string): string {
-    return `${import.meta.dirname}/${version}.tar.gz`;
+  /** Creates an archive that has only the workspace's ACL policy. */
+  static create(workspace: Workspace, version: string): Archive {
+    const archive = new Archive(workspace, version);
+    Deno.mkdirSync(archive.path("policy"));
+    for (const name of ["model.conf", "policy.csv"]) {
+      const source = workspace.path(`config/${name}`);
+      Deno.copyFileSync(source, archive.path(`policy/${name}`));
+    }
+    return archive;
   }
 
   /** Extracts a fresh copy of an archive. */
   static open(workspace: Workspace, version: string): Archive {
     const archive = new Archive(workspace, version);
-    const args = [
-      "-xzf",
-      Archive.tarballPath(version),
-      "-C",
-      archive.directory,
-    ];
-    assert.ok(new Deno.Command("tar", { args }).outputSync().success);
+    extractArchive(version, archive.directory);
     return archive;
+  }
+
+  /** Writes the archive's file into this folder. */
+  async save(version: string): Promise<void> {
+    // The reserve is empty space, which an agent creates again.
+    for (const path of listFiles(this.directory, "*/reserve")) {
+      Deno.removeSync(path);
+    }
+    const names = readdirSync(this.directory).sort();
+    const bytes = await createTarball(this.directory, names);
+    Deno.writeFileSync(getTarballPath(version), bytes);
+    console.log(`${getTarballPath(version)}: ${bytes.length} bytes`);
   }
 
   /** Returns the path of a file in the archive's directory. */
   path(name: string): string {
     return `${this.directory}/${name}`;
-  }
-
-  /** The test cases in `expected.json`, by name. */
-  get expected(): Readonly<Record<string, ArchiveCase>> {
-    return JSON.parse(Deno.readTextFileSync(this.path("expected.json")));
   }
 
   /**
@@ -186,7 +202,7 @@ export class Archive {
       const agent = await this.#workspace.agent({
         name,
         env,
-        program: this.#program,
+        program: this.#programInDirectory,
         gossipPort: ports[n]!,
         dataDirectory: this.path(name),
         args: [
@@ -204,16 +220,18 @@ export class Archive {
     }));
   }
 
-  /**
-   * Runs a command in the archive's directory, asserts that it succeeds, and
-   * returns its stdout.
-   */
-  run(args: string[]): Promise<string> {
-    return this.#run(args, { program: this.#program });
+  /** Runs a command, asserts that it succeeds, and returns its stdout. */
+  run(args: readonly string[]): Promise<string> {
+    return this.#run(args, {});
+  }
+
+  /** Like `run`, in a process whose working directory is that of the archive. */
+  runInDirectory(args: readonly string[]): Promise<string> {
+    return this.#run(args, { program: this.#programInDirectory });
   }
 
   /**
-   * Like `run`, with a config directory of the archive. If that has a template, it
+   * Like `runInDirectory`, with a config directory of the archive. If that has a template, it
    * is created from it, with the archive's directory in place of "@WORK@".
    */
   runWithConfig(config: string, args: string[]): Promise<string> {
@@ -225,16 +243,16 @@ export class Archive {
       Deno.writeTextFileSync(file, text.replaceAll("@WORK@", this.directory));
     }
     const env = { CONFIG_DIR: directory };
-    return this.#run(args, { program: this.#program, env });
+    return this.#run(args, { program: this.#programInDirectory, env });
   }
 
-  /** Runs a command that only calls an agent, and so needs no directory. */
-  call(agent: AgentProcess, args: string[]): Promise<string> {
-    return this.#run([...args, ...agent.address], {});
+  /** Like `run`, for a command that calls an agent. */
+  call(agent: AgentProcess, args: readonly string[]): Promise<string> {
+    return this.run([...args, ...agent.address]);
   }
 
-  async #run(args: string[], options: RunOptions): Promise<string> {
-    const { code, stdout, stderr } = await this.#workspace.run(args, {
+  async #run(args: readonly string[], options: RunOptions): Promise<string> {
+    const { code, stdout, stderr } = await this.#workspace.run([...args], {
       ...options,
       env: { ...options.env, PROGLOG_TIMEOUT: `${TIMEOUT_MS}ms` },
     });
@@ -243,15 +261,26 @@ export class Archive {
   }
 
   /** The command line that runs the program in the archive's directory. */
-  get #program(): string[] {
-    return ["sh", "-c", 'cd "$0" && exec "$@"', this.directory, ...program()];
+  get #programInDirectory(): string[] {
+    return [
+      "sh",
+      "-c",
+      'cd "$0" && exec "$@"',
+      this.directory,
+      ...this.program,
+    ];
+  }
+
+  /** Returns the port of an agent's Kafka listener with TLS. */
+  getKafkaPort(agent: AgentProcess): number {
+    return this.#kafkaPorts.get(agent)!;
   }
 
   /** Connects to the Kafka port of the leader of an agent's cluster. */
   connectKafka(agent: AgentProcess, subject?: string): Promise<KafkaApi> {
     return KafkaApi.connect(
       this.#workspace,
-      this.#kafkaPorts.get(agent)!,
+      this.getKafkaPort(agent),
       subject,
     );
   }

@@ -1,6 +1,8 @@
 /** The requests and commands that an archive expects to have a result, and their check. */
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
+import { SUPPORTED_LEVEL } from "../../core/cluster/features/feature_levels.ts";
 import { KAFKA_ERROR } from "../../net/protocol/kafka/error_codes.ts";
 import { CONSUMER_GROUP_HEARTBEAT } from "../../net/protocol/kafka/messages/consumer_groups.ts";
 import { OFFSET_COMMIT } from "../../net/protocol/kafka/messages/offsets.ts";
@@ -21,12 +23,13 @@ import { listVisibleTopics, type Login, logIn } from "./access.ts";
 import type { Archive } from "./archive.ts";
 import { pickExpected } from "./contents.ts";
 import { HttpApi } from "./http_api.ts";
-import type { KafkaApi, KafkaBatch } from "./kafka_api.ts";
+import type { KafkaApi, KafkaBatch, TopicPartition } from "./kafka_api.ts";
 import { consumeShared } from "./share_groups.ts";
 
 /** The Kafka requests, by the names that `expected.json` uses. Producer IDs are decimal. */
 const KAFKA_REQUESTS = {
   Produce: (kafka: KafkaApi, batch: KafkaBatch) => kafka.produce(batch),
+  Fetch: (kafka: KafkaApi, source: TopicPartition) => kafka.fetchAll(source),
   OffsetFetch: (kafka: KafkaApi, { groupId }) => kafka.fetchOffsets(groupId),
   OffsetCommit: ({ connection }: KafkaApi, request) =>
     connection.request(OFFSET_COMMIT, 5, request),
@@ -52,12 +55,32 @@ const KAFKA_REQUESTS = {
   },
 };
 
-/** A command. It calls the agent unless it is offline. */
+/** The successors of the commands that the archives have stored by a removed name. */
+const SUCCESSORS: Readonly<Record<string, string>> = {
+  "context show": "config context show",
+  "logs release": "topics release",
+  "storage claim": "repair claim",
+  "storage fork": "repair fork",
+  "storage pack": "cluster pack",
+  "storage verify": "backup verify",
+};
+
+/** The verbs of the commands that need `--yes`, which the archives have stored without it. */
+const CONFIRMED_VERBS = ["claim", "fork", "release", "delete"];
+
+/**
+ * A command. It calls the agent unless it is offline. In its words, @WORK@ is the
+ * archive's directory, and @SOURCE@ the Kafka port of the case's `kafkaSource`.
+ */
 interface Command {
   readonly command: string[];
   /** The config directory in the archive. Defaults to that of the workspace. */
   readonly config?: string;
   readonly isOffline?: boolean;
+  /** Whether it reads paths that are relative to the archive's directory. */
+  readonly needsDirectory?: boolean;
+  /** Whether its response is the SHA-256 of its output. */
+  readonly isHashed?: boolean;
 }
 
 /** A request, a Kafka login or a command, with its expected result. */
@@ -68,6 +91,7 @@ export type ExpectedCall =
       readonly request: object;
       readonly token?: string;
     }
+    | { readonly jobs: { readonly log: string; readonly queue: string } }
     | { readonly stream: string; readonly request: RequestInit }
     | { readonly kafka: keyof typeof KAFKA_REQUESTS; readonly request: object }
     | { readonly login: Login }
@@ -85,10 +109,15 @@ export type ExpectedCall =
     readonly error?: string;
   };
 
-interface Target {
+/** The cluster that receives the calls. */
+export interface Target {
   readonly workspace: Workspace;
   readonly archive: Archive;
   readonly agent: AgentProcess;
+  /** The client of root at `agent`. */
+  readonly api: HttpApi;
+  /** The agent of the case's `kafkaSource`, if it has one. */
+  readonly source?: AgentProcess | undefined;
 }
 
 /** Makes the calls in order, and checks the result of each. */
@@ -96,7 +125,8 @@ export async function checkCalls(
   target: Target,
   calls: readonly ExpectedCall[] = [],
 ): Promise<void> {
-  for (const { response, error, isEventual, ...call } of calls) {
+  for (const stored of calls) {
+    const { response, error, isEventual, ...call } = withCurrentLevel(stored);
     const name = JSON.stringify(call).slice(0, 200);
     if (error !== undefined) {
       await assert.rejects(send(target, call), new RegExp(error), name);
@@ -134,11 +164,16 @@ export function withRecoveryFence(call: ExpectedCall): ExpectedCall {
     : call;
 }
 
-async function send(
-  { workspace, archive, agent }: Target,
-  call: ExpectedCall,
-): Promise<unknown> {
-  if ("command" in call) return await runCommand(archive, agent, call);
+/** Replaces the level that a call expects, because an upgrade raises it. */
+function withCurrentLevel(call: ExpectedCall): ExpectedCall {
+  return typeof call.response === "object" && "featureLevel" in call.response
+    ? { ...call, response: { featureLevel: { level: SUPPORTED_LEVEL } } }
+    : call;
+}
+
+async function send(target: Target, call: ExpectedCall): Promise<unknown> {
+  const { workspace, archive, agent } = target;
+  if ("command" in call) return await runCommand(target, call);
   if ("login" in call) {
     await using client = await archive.connectAnonymously(agent);
     return await logIn(client, call.login);
@@ -151,12 +186,31 @@ async function send(
     await using kafka = await archive.connectKafka(agent, call.subject);
     return await KAFKA_REQUESTS[call.kafka](kafka, call.request);
   }
-  using api = new HttpApi(workspace, agent, call);
+  using other = "token" in call || "subject" in call
+    ? new HttpApi(workspace, agent, call)
+    : undefined;
+  const api = other ?? target.api;
+  if ("jobs" in call) return await listJobs(api, call.jobs);
   if ("method" in call) return await api.call(call.method, call.request);
   const path = `v1/stream/${call.stream}`;
   return call.request.method === undefined
     ? await readStream(api, path)
     : await api.request(path, call.request);
+}
+
+/** Returns all open jobs of a queue, in the order of their offsets. */
+async function listJobs(api: HttpApi, queue: object): Promise<object[]> {
+  const jobs: { offset: string }[] = [];
+  let page = "";
+  do {
+    const response = await api.call("proglog.v1.Queues/ListJobs", {
+      ...queue,
+      page,
+    });
+    jobs.push(...response.jobs);
+    page = response.nextPage;
+  } while (page !== "");
+  return jobs.sort((a, b) => Number(a.offset) - Number(b.offset));
 }
 
 /** Reads a JSON stream up to its end, from the offset in the query of `path`. */
@@ -171,23 +225,30 @@ async function readStream(api: HttpApi, path: string) {
   }
 }
 
-/** The verbs of the commands that need `--yes`, which the archives have stored without it. */
-const CONFIRMED_VERBS = ["claim", "fork", "release", "delete"];
-
 /** Runs a command, and returns its output. It parses the output of `--json`. */
 async function runCommand(
-  archive: Archive,
-  agent: AgentProcess,
-  { command, config, isOffline }: Command,
+  { archive, agent, source }: Target,
+  { command, config, isOffline, needsDirectory, isHashed }: Command,
 ): Promise<unknown> {
-  const address = isOffline ? [] : agent.address;
-  const output = config === undefined
-    ? await archive.call(agent, [
-      ...command,
-      ...CONFIRMED_VERBS.includes(command[1]) ? ["--yes"] : [],
-    ])
-    : await archive.runWithConfig(config, [...command, ...address]);
+  const args = respell(command).map((word) =>
+    word.replace("@WORK@", archive.directory)
+      .replace("@SOURCE@", () => `${archive.getKafkaPort(source!)}`)
+  );
+  if (!isOffline) args.push(...agent.address);
+  let output: string;
+  if (config !== undefined) output = await archive.runWithConfig(config, args);
+  else if (needsDirectory) output = await archive.runInDirectory(args);
+  else output = await archive.run(args);
+  if (isHashed) return createHash("sha256").update(output).digest("hex");
   return command.includes("--json") ? JSON.parse(output) : output;
+}
+
+/** Returns a stored command as the current CLI accepts it. */
+function respell([noun, verb, ...rest]: readonly string[]): string[] {
+  const path = SUCCESSORS[`${noun} ${verb}`]?.split(" ") ?? [noun!, verb!];
+  const confirmation = CONFIRMED_VERBS.includes(verb!) ? ["--yes"] : [];
+  return [...path, ...rest, ...confirmation]
+    .map((word) => word === "--log" ? "--topic" : word);
 }
 
 /** Sends a heartbeat of the consumer protocol. Topic IDs are hexadecimal. */

@@ -34,7 +34,9 @@ export interface ExpectedLog extends Partial<LogInfo> {
 export interface ClusterContents {
   readonly logs: Readonly<Record<string, ExpectedLog>>;
   /** The cursors, keyed by "LOG CURSOR". An absent field is not checked. */
-  readonly cursors: Readonly<Record<string, object>>;
+  readonly cursors?: Readonly<Record<string, object>>;
+  /** A pattern of the names of logs that `logs` omits, because calls check them. */
+  readonly uncheckedLogs?: string;
   /**
    * The partition counts of topics that `logs` omits. Each partition has one record,
    * "TOPIC PARTITION".
@@ -45,11 +47,14 @@ export interface ClusterContents {
 /** Asserts that a cluster has exactly the expected logs and cursors. */
 export async function checkContents(
   client: ProglogClient,
-  { logs, cursors, wideTopics = {} }: ClusterContents,
+  { logs, cursors, uncheckedLogs, wideTopics = {} }: ClusterContents,
 ): Promise<void> {
   const names = await Array.fromAsync(client.logs.list(), ({ name }) => name);
+  const isOmitted = (name: string) =>
+    name.split("/")[0]! in wideTopics ||
+    (uncheckedLogs !== undefined && new RegExp(uncheckedLogs).test(name));
   assert.deepEqual(
-    names.filter((name) => !(name.split("/")[0]! in wideTopics)).sort(),
+    names.filter((name) => !isOmitted(name)).sort(),
     Object.keys(logs).sort(),
   );
   for (const [name, length] of Object.entries(wideTopics)) {
@@ -60,6 +65,7 @@ export async function checkContents(
     assert.deepEqual(values, Array.from({ length }, (_, n) => `${name} ${n}`));
   }
   await checkLogs(client, logs);
+  if (cursors === undefined) return;
   const found: Record<string, object> = {};
   for await (const info of client.cursors.list()) {
     const key = `${info.log} ${info.cursor}`;
@@ -101,13 +107,16 @@ export async function checkLogs(
         appendTimes: "all",
         consistency: "linearizable",
       }));
-    assert.deepEqual({
-      name,
-      records: stored.filter(({ offset }) =>
-        !supersededOffsets.includes(offset)
-      )
-        .map((record, n) => toExpected(record, records[n]?.[1])),
-    }, { name, records });
+    assert.deepEqual(
+      {
+        name,
+        records: stored.filter(({ offset }) =>
+          !supersededOffsets.includes(offset)
+        )
+          .map((record, n) => toExpected(record, records[n]?.[1])),
+      },
+      { name, records },
+    );
   }
 }
 
@@ -138,11 +147,25 @@ export function pickFields(found: object, expected: object): object {
   );
 }
 
-/** Like `pickFields`, at every depth. A list keeps all its items. */
+/**
+ * Like `pickFields`, at every depth. A list keeps all its items, unless an object
+ * selects them by index. The writer of an
+ * archive knows some values only as `{ $between: [from, to] }` or `{ $matches: pattern }`,
+ * which replace a value that satisfies them.
+ */
 export function pickExpected(found, expected): unknown {
+  if (expected?.$between !== undefined) {
+    const [from, to] = expected.$between;
+    return from <= Number(found) && Number(found) <= to ? expected : found;
+  }
+  if (expected?.$matches !== undefined) {
+    const isMatch = typeof found === "string" &&
+      new RegExp(expected.$matches).test(found);
+    return isMatch ? expected : found;
+  }
   const isObject = (value) => typeof value === "object" && value !== null;
   if (!isObject(found) || !isObject(expected)) return found;
-  if (Array.isArray(found)) {
+  if (Array.isArray(found) && Array.isArray(expected)) {
     return found.map((item, n) => pickExpected(item, expected[n]));
   }
   return Object.fromEntries(

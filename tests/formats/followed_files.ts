@@ -74,7 +74,7 @@ async function resumeFollowing(
       ({ value }) => new TextDecoder().decode(value),
     );
   const follower = workspace.spawn(
-    ["produce", "--log", log, "--follow", file, ...agent.address],
+    ["produce", "--topic", log, "--follow", file, ...agent.address],
     { env: { XDG_STATE_HOME: archive.path("state") } },
   );
   let hasExited = false;

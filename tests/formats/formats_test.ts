@@ -3,8 +3,11 @@
  * logs, cursors, producer state, queues, streams, topics, consumer groups and
  * position files must be preserved, also after the records have moved into new
  * packs. Each archive is named after the version or commit that wrote it, and
- * make.ts writes one for the next release.
+ * make.ts writes one for the next release. Every case ends at the current feature level.
  *
+ *   8e25426  version 0.9.0: what level 15 added, in a node, a cluster, their backups
+ *            and restores: stores of jobs, resets, schedules, logouts, restores of
+ *            topics and copies from Kafka; and nodes that are pinned at 13 and 14
  *   0.9.0    version 0.9.0: all of sample_data.ts in a killed node, a killed cluster,
  *            their backups and restores
  *   754a8c8  version 0.8.0: what level 14 added, in a node, a cluster, their backups
@@ -35,13 +38,12 @@
  *            and a cluster whose log starts at offset 880
  */
 import assert from "node:assert/strict";
-import { rmSync } from "node:fs";
-import { FEATURES } from "../../core/cluster/features/feature_levels.ts";
-import { type Release, RELEASES } from "../../scripts/check/released.ts";
+import { existsSync, rmSync } from "node:fs";
+import { RELEASES } from "../../scripts/check/released.ts";
 import { getTestReleases } from "../../scripts/check/test_plan.ts";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
 import { listFiles, PACKS } from "../e2e/support/storage.ts";
-import { LINUX, stepWith } from "../support/requirements.ts";
+import { LINUX, testWith } from "../support/requirements.ts";
 import { checkAccess } from "./access.ts";
 import { Archive, type ArchiveCase, produce } from "./archive.ts";
 import { checkCalls, withRecoveryFence } from "./calls.ts";
@@ -49,153 +51,160 @@ import { checkContents, checkLogs, toCompacted } from "./contents.ts";
 import { checkFollowedFiles } from "./followed_files.ts";
 import { HttpApi } from "./http_api.ts";
 import { checkInvitation } from "./invitations.ts";
-import { checkContinuedBackup, STORE_URL } from "./object_store.ts";
+import { checkContinuedBackup, restoreStore } from "./object_store.ts";
+import { checkPinnedStart, END_OF_PIN } from "./pins.ts";
 import { checkQueues } from "./queues.ts";
 import { checkStreams } from "./streams.ts";
+import { EDGE_CASES, listArchives, readArchivedText } from "./tarballs.ts";
 import { checkKafka } from "./topics.ts";
 import { checkTransactions } from "./transactions.ts";
 
-const ARCHIVES = [...Deno.readDirSync(import.meta.dirname ?? ".")]
-  .flatMap(({ name }) => /^(.+)\.tar\.gz$/.exec(name)?.[1] ?? [])
-  .filter(isSampled).sort();
+/** The archives from between releases, and the release that each counts as part of. */
+const NEXT_RELEASES: Readonly<Record<string, string>> = {
+  "6fc65b7": "0.1.0",
+  "level-8": "0.6.0",
+  "level-9": "0.6.0",
+  "level-13": "0.7.0",
+};
+
+/** The running agents of a case, on their own copy of an archive. */
+interface OpenedCase {
+  readonly workspace: Workspace;
+  readonly archive: Archive;
+  readonly agents: readonly AgentProcess[];
+  readonly source: AgentProcess | undefined;
+}
+
+const ARCHIVES = listArchives().filter((name) =>
+  name !== EDGE_CASES && isSampled(name)
+);
 
 for (const version of ARCHIVES) {
-  Deno.test(`agents open all data that ${version} wrote`, (test) =>
-    Workspace.use(async (workspace) => {
-      const first = Archive.open(workspace, version);
-      first.installCredentials();
-      const cases = first.expected;
-      const subjects = Object.values(cases).flatMap(({ subjects = [] }) =>
-        subjects
-      );
-      for (const subject of new Set(subjects)) {
-        const { code, stderr } = await workspace.run([
-          "certs",
-          "issue",
-          subject,
-        ]);
-        assert.equal(code, 0, stderr);
-      }
-      for (const [name, expected] of Object.entries(cases)) {
-        const run = async () => {
-          const archive = Archive.open(workspace, version);
-          archive.hasPlaintext = expected.hasPlaintext ?? false;
-          const agents = expected.nodes.length > 0
-            ? await startAgents(workspace, archive, expected)
-            : await restore(archive, expected);
-          try {
-            await checkCase({ workspace, archive, agents }, expected);
-          } finally {
-            await Promise.all(agents.map((agent) => agent.stop("SIGTERM")));
-          }
-        };
-        await (expected.hasStore
-          ? stepWith(test, LINUX, name, run)
-          : test.step(name, run));
-      }
-    }));
+  for (const [name, expected] of Object.entries(readCases(version))) {
+    const title = `agents open all data that ${version} wrote: ${name}`;
+    const run = () =>
+      Workspace.use((workspace) => runCase(workspace, version, expected));
+    if (expected.hasStore) testWith(LINUX, title, run);
+    else Deno.test(title, run);
+  }
 }
 
 /**
  * Reports whether this run includes the release that wrote an archive. An archive of
- * a level that is not released yet is always included.
+ * a version that is not released yet is always included.
  */
 function isSampled(name: string): boolean {
-  const release = findRelease(name);
+  const release = RELEASES.find(({ version, commit }) =>
+    version === (NEXT_RELEASES[name] ?? name) || commit.startsWith(name)
+  );
   return release === undefined || getTestReleases().includes(release.version);
 }
 
-/**
- * Returns the release of an archive. The first format counts as part of the first
- * release, and a feature level as part of the release that introduced it.
- */
-function findRelease(name: string): Release | undefined {
-  if (name === "6fc65b7") return RELEASES[0];
-  const feature = Object.values(FEATURES)
-    .find(({ level }) => name === `level-${level}`);
-  return RELEASES.find(({ version, commit }) =>
-    version === (feature?.version ?? name) || commit.startsWith(name)
-  );
+/** Returns the test cases of an archive, by name. */
+function readCases(version: string): Record<string, ArchiveCase> {
+  return JSON.parse(readArchivedText(version, "expected.json"));
 }
 
-/**
- * Starts agents on the archived data. Data in format 1 must first be rejected,
- * and is then upgraded.
- */
+async function runCase(
+  workspace: Workspace,
+  version: string,
+  expected: ArchiveCase,
+): Promise<void> {
+  const { nodes, kafkaSource, options, hasPlaintext = false } = expected;
+  const archive = Archive.open(workspace, version);
+  archive.hasPlaintext = hasPlaintext;
+  archive.installCredentials();
+  for (const subject of expected.subjects ?? []) {
+    await archive.run(["certs", "issue", subject]);
+  }
+  const [agents, sources] = await Promise.all([
+    nodes.length > 0
+      ? startAgents(workspace, archive, expected)
+      : restore(archive, expected),
+    archive.start(kafkaSource === undefined ? [] : [kafkaSource], options),
+  ]);
+  await checkCase({ workspace, archive, agents, source: sources[0] }, expected);
+}
+
+/** Starts agents on the archived data, after the steps that it needs of an operator. */
 async function startAgents(
   workspace: Workspace,
   archive: Archive,
-  { nodes, withoutCheckpoint, options }: ArchiveCase,
+  { nodes, withoutCheckpoint, pin, options = [] }: ArchiveCase,
 ): Promise<AgentProcess[]> {
   const paths = nodes.map((node) => archive.path(node));
+  const [firstPath = ""] = paths;
   if (withoutCheckpoint) {
     for (const path of paths) {
       rmSync(`${path}/groups/0/checkpoint`, { force: true });
     }
   }
-  const [firstPath = ""] = paths;
-  const verification = await workspace.run(["log", "verify", firstPath]);
-  if (verification.code === 0) return await archive.start(nodes, options);
-  for (const command of ["agent --data-dir", "log dump", "recover"]) {
-    const { code, stderr } = await workspace.run([
-      ...command.split(" "),
-      firstPath,
-    ]);
-    assert.equal(code, 1);
-    assert.match(stderr, /an older proglog wrote it \(format 1\)/);
-    assert.ok(
-      stderr.includes(`\`proglog repair upgrade ${firstPath}\``),
-      stderr,
-    );
+  if (existsSync(`${firstPath}/logs/default`)) {
+    await checkFormat1IsRejected(workspace, firstPath);
+    await archive.run(["repair", "upgrade", ...paths]);
   }
-  const upgraded = await workspace.run(["log", "upgrade", ...paths]);
-  assert.equal(upgraded.code, 0, upgraded.stderr);
-  return await archive.start(nodes);
+  await archive.run(["repair", "verify", firstPath]);
+  if (pin === undefined) return await archive.start(nodes, options);
+  for (const node of nodes) {
+    assert.deepEqual(await checkPinnedStart(archive, node, pin), []);
+  }
+  return await archive.start(nodes, [...options, ...END_OF_PIN]);
+}
+
+/** Asserts that the commands that open a data directory name the step that converts it. */
+async function checkFormat1IsRejected(
+  workspace: Workspace,
+  path: string,
+): Promise<void> {
+  for (const command of ["agent --data-dir", "repair dump", "repair recover"]) {
+    const { code, stderr } = await workspace.run([...command.split(" "), path]);
+    assert.equal(code, 1);
+    assert.ok(stderr.includes(`\`proglog repair upgrade ${path}\``), stderr);
+  }
 }
 
 /** Starts a new node from the case's backup file, or from the object store. */
 async function restore(
   archive: Archive,
-  { backup, restoreTo, options }: ArchiveCase,
+  { backup, restoreOptions = [], restoreTo, options }: ArchiveCase,
 ): Promise<AgentProcess[]> {
   const node = "new";
   if (backup === undefined) {
     const time = restoreTo === undefined ? [] : ["--to", restoreTo];
-    await archive.run(["restore", STORE_URL, "--data-dir", node, ...time]);
+    await restoreStore(archive, node, time);
     return await archive.start([node], options);
   }
   const agents = await archive.start([node], options);
-  await archive.run(["restore", backup, ...agents[0]!.address]);
+  await archive.call(agents[0]!, [
+    ...["backup", "restore", archive.path(backup)],
+    ...restoreOptions,
+  ]);
   return agents;
 }
 
 async function checkCase(
-  { workspace, archive, agents }: {
-    workspace: Workspace;
-    archive: Archive;
-    agents: readonly AgentProcess[];
-  },
+  { workspace, archive, agents, source }: OpenedCase,
   expected: ArchiveCase,
 ): Promise<void> {
-  const { featureLevel, final, hasStore, followedClusterId: clusterId } =
-    expected;
+  const { final, hasStore, followedClusterId: clusterId } = expected;
   const [agent = assert.fail()] = agents;
   await using client = await archive.client(agents);
   using api = new HttpApi(workspace, agent);
-  await api.untilAvailable();
-  await checkCalls({ workspace, archive, agent }, expected.firstCalls);
+  const target = { workspace, archive, agent, api, source };
+  await api.untilUpgraded();
+  await checkCalls(target, expected.firstCalls);
   if (expected.access !== undefined) await checkAccess(api, expected.access);
   await checkContents(client, expected);
-  await checkCalls({ workspace, archive, agent }, expected.calls);
+  await checkCalls(target, expected.calls);
   if (expected.transactions !== undefined) {
     await using kafka = await archive.connectKafka(agent);
     await checkTransactions({ client, api, kafka }, expected.transactions);
   }
   if (final === undefined) {
     if (expected.needsClaim) {
-      await archive.call(agent, ["storage", "claim", "--yes"]);
+      await archive.call(agent, ["repair", "claim", "--yes"]);
     }
-    await archive.call(agent, ["storage", "pack"]);
+    await archive.call(agent, ["cluster", "pack"]);
     if (!hasStore) {
       assert.notDeepEqual(listFiles(archive.directory, `*/${PACKS}`), []);
     }
@@ -211,10 +220,6 @@ async function checkCase(
   if (clusterId !== undefined) {
     await checkFollowedFiles({ workspace, archive, agent, client, clusterId });
   }
-  // The first job that dies raises the level, so this check precedes those of queues.
-  if (featureLevel !== undefined) {
-    assert.equal((await client.status()).featureLevel?.level, featureLevel);
-  }
   if (expected.hasQueuesAndStreams) {
     await checkStreams(api, expected);
     await checkQueues(api, client, expected);
@@ -224,7 +229,7 @@ async function checkCase(
     const calls = isRestored
       ? final.calls?.map(withRecoveryFence)
       : final.calls;
-    await checkCalls({ workspace, archive, agent }, calls);
+    await checkCalls(target, calls);
     await checkLogs(client, final.logs);
   }
   if (expected.invitation !== undefined) {

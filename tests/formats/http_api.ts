@@ -1,5 +1,6 @@
 /** A client of an agent's HTTP API. */
 import assert from "node:assert/strict";
+import { SUPPORTED_LEVEL } from "../../core/cluster/features/feature_levels.ts";
 import {
   type AgentProcess,
   until,
@@ -44,7 +45,7 @@ export class HttpApi implements Disposable {
 
   /** Calls a unary method, such as "proglog.v1.Queues/TakeJobs", with JSON. */
   async call(method: string, request: object) {
-    const { status, text } = await this.#post(method, request);
+    const { status, text } = await this.post(method, request);
     assert.equal(status, 200, `${method}: ${text}`);
     return JSON.parse(text);
   }
@@ -52,12 +53,25 @@ export class HttpApi implements Disposable {
   /** Waits until the agent has a leader, without which it cannot check stored rules. */
   untilAvailable(): Promise<unknown> {
     return until("the agent serves requests", async () => {
-      const { status } = await this.#post("proglog.v1.Access/List", {});
+      const { status } = await this.post("proglog.v1.Access/List", {});
       return status !== SERVICE_UNAVAILABLE;
     });
   }
 
-  #post(method: string, request: object) {
+  /** Waits until the agent has applied the raise to the current feature level. */
+  async untilUpgraded(): Promise<void> {
+    await this.untilAvailable();
+    await until(`the agent is at level ${SUPPORTED_LEVEL}`, async () => {
+      const { featureLevel } = await this.call(
+        "proglog.v1.Admin/GetStatus",
+        {},
+      );
+      return featureLevel.level === SUPPORTED_LEVEL;
+    });
+  }
+
+  /** Sends a call, and returns its response even if it is an error. */
+  post(method: string, request: object) {
     return this.request(method, {
       method: "POST",
       headers: { "content-type": "application/json" },

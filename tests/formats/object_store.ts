@@ -18,6 +18,19 @@ const NEW_LOG = "after-the-upgrade";
 /** Logs that other checks change. */
 const CHANGED_LOGS = /^(jobs|payments$|chat\/|ship\/)/;
 
+/** Restores the directory into the data directory of a new node. */
+export async function restoreStore(
+  archive: Archive,
+  node: string,
+  flags: readonly string[] = [],
+): Promise<void> {
+  await archive.run([
+    ...["backup", "restore", `file://${archive.path("archive")}`],
+    ...["--data-dir", archive.path(node)],
+    ...flags,
+  ]);
+}
+
 /** Waits until the continuous backup has every committed entry. */
 export async function untilBackedUp(
   client: ProglogClient,
@@ -27,7 +40,7 @@ export async function untilBackedUp(
   await client.logs.describe("default");
   await until("the continuous backup has all entries", async () => {
     const { nodes } = JSON.parse(
-      await archive.call(agent, ["storage", "status", "--json"]),
+      await archive.call(agent, ["backup", "status", "--json"]),
     );
     const { backup } = nodes.find(({ role }) => role === "leader")?.storage ??
       {};
@@ -36,9 +49,8 @@ export async function untilBackedUp(
 }
 
 /**
- * Appends, packs and backs up records, first at the stored feature level and
- * then at the highest. Finally it kills the agents, and restores the old and the
- * new records from the directory.
+ * Appends, packs and backs up records. It then kills the agents, and restores the
+ * old and the new records from the directory, by a replay across the upgrade.
  */
 export async function checkContinuedBackup(
   { archive, agents, client }: {
@@ -51,27 +63,16 @@ export async function checkContinuedBackup(
   const agent = agents[0]!;
   const run = (...args: string[]) => archive.call(agent, args);
   await client.logs.create(NEW_LOG);
-  await client.produce("packed at the old level", { log: NEW_LOG });
-  await run("storage", "pack");
-  await run("storage", "verify", "--deep");
-  await run("feature-level", "raise", "--yes");
-  await client.produce("packed at the highest level", { log: NEW_LOG });
-  await run("storage", "pack");
+  await client.produce("packed", { log: NEW_LOG });
+  await run("cluster", "pack");
   await client.produce("not packed", { log: NEW_LOG });
   await untilBackedUp(client, archive, agent);
-  await run("storage", "verify", "--deep");
+  await run("backup", "verify", "--deep");
   const { storage } = await client.status();
   await Promise.all(agents.map((agent) => agent.stop("SIGKILL")));
 
   const node = "restored-again";
-  await archive.run([
-    "restore",
-    STORE_URL,
-    "--cluster",
-    storage!.prefix,
-    "--data-dir",
-    archive.path(node),
-  ]);
+  await restoreStore(archive, node, ["--cluster", storage!.prefix]);
   const restored = await archive.start([node]);
   await using reader = await archive.client(restored);
   const unchanged = Object.entries(logs).filter(([name]) =>
@@ -83,7 +84,7 @@ export async function checkContinuedBackup(
       reader.records({ log: NEW_LOG }),
       ({ value }) => new TextDecoder().decode(value),
     ),
-    ["packed at the old level", "packed at the highest level", "not packed"],
+    ["packed", "not packed"],
   );
   await restored[0]!.stop("SIGTERM");
 }

@@ -50,10 +50,11 @@ export async function writeQueues(
   await client.produce(Array.from({ length: 12 }, (_, n) => `job ${n}`), {
     log: "jobs",
   });
-  const mail = new QueueWorker(api, { log: "jobs", queue: "mail" }, {
-    attempts_max: 3,
-    retry_ms: 2500,
-  });
+  const mail = new QueueWorker(
+    api,
+    { log: "jobs", queue: "mail" },
+    { attempts_max: 3, retry_ms: 2500 },
+  );
   const firstAttempts = await mail.take([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
   const pickJobs = (...offsets: number[]) =>
     firstAttempts.filter(({ offset }) => offsets.includes(offset));
@@ -79,9 +80,11 @@ export async function writeQueues(
   await client.produce([..."ababa"].map((key) => ({ key, value: key })), {
     log: "keyed",
   });
-  const ordered = new QueueWorker(api, { log: "keyed", queue: "ordered" }, {
-    by_key: true,
-  });
+  const ordered = new QueueWorker(
+    api,
+    { log: "keyed", queue: "ordered" },
+    { by_key: true },
+  );
   const jobs = await ordered.take([0, 1]);
   await ordered.settle(jobs.slice(1), "DONE");
   await ordered.settle(jobs.slice(0, 1), "RELEASED");

@@ -40,17 +40,18 @@ export function replayArchive(name: string): ReplayedStates {
   try {
     extractArchive(name, cwd);
     return Object.fromEntries(
-      globSync(`*${GROUP}`, { cwd }).sort().map((group) => [
-        group.slice(0, -GROUP.length),
-        replayGroup(`${cwd}/${group}`),
-      ]),
+      globSync(`*${GROUP}`, { cwd }).sort()
+        .map((group) => group.slice(0, -GROUP.length))
+        .map((node) => [node, replayDirectory(`${cwd}/${node}`)]),
     );
   } finally {
     Deno.removeSync(cwd, { recursive: true });
   }
 }
 
-function replayGroup(directory: string): ReplayedState {
+/** Deletes the checkpoint of a data directory, and replays it from its base snapshot. */
+export function replayDirectory(dataDirectory: string): ReplayedState {
+  const directory = dataDirectory + GROUP;
   rmSync(`${directory}/checkpoint`, { force: true });
   const { lastEntry, sections } = inspectReplica(createDisk(), directory);
   const hashes: Record<string, string> = {};

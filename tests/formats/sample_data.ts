@@ -339,10 +339,10 @@ export class SampleData {
       headers: [],
     };
     for (
-      const producer of [{ producerId: 4242, producerEpoch: 0 }, {
-        producerId: 77,
-        producerEpoch: 3,
-      }]
+      const producer of [
+        { producerId: 4242, producerEpoch: 0 },
+        { producerId: 77, producerEpoch: 3 },
+      ]
     ) {
       const request = { log: "once", ...producer, sequence, count: 1 };
       this.#repeated.push({

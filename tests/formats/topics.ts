@@ -101,11 +101,10 @@ async function checkTopic(
     const { supersededOffsets = [] } = logs[toLogName(topic, partition)]!;
     const fetched = (await kafka.fetchAll({ topic, partition }))
       .filter(({ offset }) => !supersededOffsets.includes(offset));
-    assert.deepEqual({ topic, partition, records: fetched }, {
-      topic,
-      partition,
-      records,
-    });
+    assert.deepEqual(
+      { topic, partition, records: fetched },
+      { topic, partition, records },
+    );
   }
   for (const [partition, timeMs, offset] of searches) {
     assert.equal(await kafka.findOffset({ topic, partition }, timeMs), offset);

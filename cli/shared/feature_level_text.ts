@@ -5,7 +5,7 @@
 import { formatPinSource } from "../../core/cluster/features/pin.ts";
 import type { FeatureLevel } from "../../net/client/mod.ts";
 
-/** Returns text such as "2 (needs 0.2.0 or later), pinned at 2". */
+/** Returns text such as "N (needs VERSION or later), pinned at N". */
 export function formatFeatureLevel(featureLevel: FeatureLevel): string {
   const { level, minVersion, pinnedLevel } = featureLevel;
   const pin = pinnedLevel === 0

@@ -364,6 +364,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   unknown_topic: `${MISSING_TOPIC_HINT}; --partition selects a partition`,
   upgrade:
     "Specify the data directory of an older version; --to must be an empty directory with enough space",
+  upgrade_pending:
+    "Try again; if the error persists, `proglog status` shows what delays the upgrade",
   verifying: "Wait until that check has finished",
   wants_tls: "Omit --insecure",
 } satisfies Partial<Record<ErrorKind | `${ErrorKind} ${ErrorCode}`, string>>;

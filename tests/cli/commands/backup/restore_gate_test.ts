@@ -97,7 +97,7 @@ Deno.test("a topic rejects its clients until its restore is complete", async () 
     const line of [
       `take ${partial}`,
       `verify ${partial}`,
-      `backup restore ${partial} --topic mail=part --dry-run`,
+      `restore ${partial} --topic mail=part --dry-run`,
     ]
   ) {
     const { err } = await cluster.run(["backup", ...line.split(" ")]);

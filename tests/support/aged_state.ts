@@ -4,10 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { encodeGroupCommand } from "../../core/cluster/groups/consumer_group_codec.ts";
-import {
-  getLevelVersion,
-  SUPPORTED_LEVEL,
-} from "../../core/cluster/features/feature_levels.ts";
+import { SUPPORTED_LEVEL } from "../../core/cluster/features/feature_levels.ts";
+import { getLevelVersion } from "../../core/migration/levels.ts";
 import { createRaiseLevelCommand } from "../../core/cluster/features/feature_state.ts";
 import { encodeQueueCommand } from "../../core/cluster/queues/queue_commands.ts";
 import type { Command } from "../../core/cluster/replicated_state.ts";

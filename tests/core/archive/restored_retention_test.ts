@@ -7,7 +7,8 @@ import { readFence } from "../../../core/cluster/transactions/fence_label.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { finishSteps } from "../../../core/timing/steps.ts";
-import { ArchiveWorld } from "./archive_world.ts";
+import { getLevelVersion } from "../../../core/migration/levels.ts";
+import { ArchiveWorld, CLUSTER } from "./archive_world.ts";
 import { LOGS } from "../../../core/cluster/section_tags.ts";
 
 /** Restores 60 records 20 s after their loss, and starts a node with the given limits. */
@@ -93,24 +94,24 @@ Deno.test("a restore keeps an expired stream, and resumes the retention of logs 
   );
 });
 
-for (const freeCount of [0, 1, 2]) {
-  Deno.test(`a restore pauses retention and requests the fence with ${freeCount} free labels`, async () => {
-    await using cluster = await ArchiveWorld.create(["a"]);
-    const { logs } = (await cluster.leader()).replica.sections;
-    const length = LOG_LABELS_MAX - freeCount -
-      logs.settings(DEFAULT_LOG_ID).labels.size;
-    const labels = new Map(
-      Array.from({ length }, (_, n) => [`copy.${n}`, "x"]),
-    );
-    const change = { labels, retentionMs: 15_000 };
-    await execute(cluster, { kind: "alter", id: DEFAULT_LOG_ID, change });
-    const replica = await (await restoreLate(cluster, {})).start();
-    await cluster.time.run(16_000);
-    const { sections } = replica;
-    assert.deepEqual(await cluster.world.readValues(replica), cluster.values);
-    assert.deepEqual(finishSteps(listPausedLogs(sections.logs, 0)), [
-      "default",
-    ]);
-    assert.equal(readFence(sections.logs), "requested");
-  });
-}
+Deno.test("a restore raises the level and drops the pin, so a full default log has room for the pause and the fence", async () => {
+  await using cluster = new ArchiveWorld();
+  cluster.ids = ["a"];
+  // At this level, the labels of the cluster count against the limit.
+  await cluster.open("a", CLUSTER, { supported: getLevelVersion(9) });
+  await cluster.world.bootstrap("a", cluster.ids);
+  await cluster.enable();
+  const { levelPin, sections: { logs } } = (await cluster.leader()).replica;
+  await cluster.time.settled(levelPin.pin());
+  const length = LOG_LABELS_MAX - logs.settings(DEFAULT_LOG_ID).labels.size;
+  const labels = new Map(Array.from({ length }, (_, n) => [`copy.${n}`, "x"]));
+  const change = { labels, retentionMs: 15_000 };
+  await execute(cluster, { kind: "alter", id: DEFAULT_LOG_ID, change });
+  const replica = await (await restoreLate(cluster, {})).start();
+  await cluster.time.run(16_000);
+  const { sections } = replica;
+  assert.deepEqual(await cluster.world.readValues(replica), cluster.values);
+  assert.deepEqual(finishSteps(listPausedLogs(sections.logs, 0)), ["default"]);
+  assert.equal(readFence(sections.logs), "requested");
+  assert.equal(sections.features.pin, undefined);
+});

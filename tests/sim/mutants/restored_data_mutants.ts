@@ -16,6 +16,11 @@ function mutant(
 }
 
 export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
+  mutant("full_labels_disable_restore_guards", RETENTION, {
+    file: "core/node/restore_from_archive.ts",
+    find: "createRaiseLevelCommand(this.#replica.supported ?? CURRENT_LEVEL),",
+    replace: "",
+  }),
   mutant("full_labels_disable_recover_fence", RECOVER, {
     file: "core/node/force_new_cluster.ts",
     find: "if (!isCurrent) {",
@@ -76,4 +81,13 @@ export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
     find: "delayMs >= this.#getDelayMaxMs(task)",
     replace: "false",
   }),
+  mutant(
+    "older_client_reads_a_later_state",
+    "tests/cli/commands/backup/agent_checks_test.ts",
+    {
+      file: "net/service/admin/backup_operations.ts",
+      find: "clientLevel < required.level",
+      replace: "false",
+    },
+  ),
 ];

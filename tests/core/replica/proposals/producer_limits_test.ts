@@ -1,6 +1,6 @@
 /** Tests deduplication and fencing while the producer table is at its limits. */
 import assert from "node:assert/strict";
-import { getLevelVersion } from "../../../../core/cluster/features/feature_levels.ts";
+import { getLevelVersion } from "../../../../core/migration/levels.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID as logId } from "../../../../core/ids.ts";
 import { Producers } from "../../../../core/replica/stored/producers.ts";

@@ -1,10 +1,10 @@
 /** Tests a leader that has data of the previous release, before and after it raises the level. */
 import assert from "node:assert/strict";
 import {
-  getLevelVersion,
   PREVIOUS_RELEASE_LEVEL,
   SUPPORTED_LEVEL,
 } from "../../../../core/cluster/features/feature_levels.ts";
+import { getLevelVersion } from "../../../../core/migration/levels.ts";
 import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
 import { reportAdminError } from "../../../../net/gateway/kafka/admin_results.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";

@@ -1,14 +1,10 @@
 /**
- * Finds the uses of names that need feature level 7: a name of more than 200
- * characters, partitions for `default` or a name that ends in ".dead", and
- * compaction for the latter. The leader raises the level before such a command.
- * Below that level, replicas reject what earlier versions reject.
+ * Describes how a command uses the name of a log or topic, for the restrictions of
+ * core/migration/early_names.ts. Old entries replay by it, so it must never change.
  */
 import type { LogId } from "../../ids.ts";
-import { DEFAULT_LOG, SHORT_NAME_BYTES_MAX } from "../../names.ts";
+import type { NameUse } from "../../migration/early_names.ts";
 import { mayHaveGaps } from "../logs/compaction_settings.ts";
-import { DEAD_LETTER_LOG_SUFFIX } from "../queues/dead_letter_log.ts";
-import { type Feature, FEATURES } from "../features/feature_levels.ts";
 import { DEFAULT_LOG_SETTINGS } from "../logs/log_settings.ts";
 import {
   type LogChange,
@@ -19,57 +15,13 @@ import type { Logs } from "../logs/logs.ts";
 import type { Command } from "../replicated_state.ts";
 import { type TopicCommand, tryDecodeTopicCommand } from "./topic_commands.ts";
 import { adaptChange, partitionLogName } from "./topic_rules.ts";
-import { LOGS } from "../section_tags.ts";
 
-/** A use of the name of a log or topic, by a command or in the stored state. */
-interface NameUse {
-  readonly name: string;
-  /** The longest name that it gives to a log, if any. */
-  readonly newName?: string;
-  readonly partitionCount?: number;
-  readonly hasGaps?: boolean;
-}
-
-/** Returns the feature that a command needs because of a name, if any. */
-export function findNameFeature(
-  logs: Logs,
-  command: Command,
-): Feature | undefined {
+/** Returns the use of a name by a command, if it has any. */
+export function findNameUse(logs: Logs, command: Command): NameUse | undefined {
   const logCommand = tryDecodeLogCommand(command);
+  if (logCommand !== undefined) return describeLogCommand(logs, logCommand);
   const topicCommand = tryDecodeTopicCommand(command);
-  const use = logCommand
-    ? describeLogCommand(logs, logCommand)
-    : topicCommand && describeTopicCommand(logs, topicCommand);
-  return use && findFeature(use);
-}
-
-/** Returns an error message if replicas below level 7 reject a command for a name. */
-export function checkEarlierNameRules(
-  logs: Logs,
-  command: Command,
-): string | undefined {
-  const feature = findNameFeature(logs, command);
-  // Replicas have never checked the length of a name in a log command.
-  if (feature === FEATURES.longNames && command.section === LOGS) {
-    return undefined;
-  }
-  return feature &&
-    `Cannot use ${feature.name} below feature level ${feature.level}`;
-}
-
-/** Returns the feature that a use of a name needs, if any. */
-export function findFeature(
-  { name, newName = "", partitionCount = 1, hasGaps = false }: NameUse,
-): Feature | undefined {
-  if (name === DEFAULT_LOG && partitionCount > 1) {
-    return FEATURES.defaultPartitions;
-  }
-  if (
-    name.endsWith(DEAD_LETTER_LOG_SUFFIX) && (hasGaps || partitionCount > 1)
-  ) {
-    return FEATURES.deadLetterNames;
-  }
-  return newName.length > SHORT_NAME_BYTES_MAX ? FEATURES.longNames : undefined;
+  return topicCommand && describeTopicCommand(logs, topicCommand);
 }
 
 function describeLogCommand(
@@ -81,7 +33,7 @@ function describeLogCommand(
   const hasGaps = command.kind === "create"
     ? allowsGaps(command.change)
     : logs.mayHaveGaps(command.id);
-  return { name: command.name, newName: command.name, hasGaps };
+  return { name: command.name, hasGaps };
 }
 
 function describeTopicCommand(

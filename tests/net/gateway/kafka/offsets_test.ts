@@ -187,7 +187,8 @@ test("OffsetCommit splits a large request, and deleting the topic removes its of
     name: "wide",
     partitions: partitions.map((p) => ({
       ...p,
-      committedLeaderEpoch: leaderEpoch,
+      // An offset beyond the end of its partition has no epoch.
+      committedLeaderEpoch: p.committedOffset === 0 ? leaderEpoch : -1,
       errorCode: 0,
     })),
   }]);

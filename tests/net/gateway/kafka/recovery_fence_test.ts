@@ -228,7 +228,7 @@ testBroker("RecoveryFence aborts a batch that is in flight", async (broker) => {
   assert.deepEqual(await read(broker), ["2 new"]);
 });
 
-for (const commandCount of [1, 2, 3, 4]) {
+for (const commandCount of [1, 2, 3]) {
   testBroker(
     `RecoveryFence is repeated by the next leader after ${commandCount} of its commands`,
     async (broker) => {

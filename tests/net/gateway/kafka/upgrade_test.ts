@@ -151,6 +151,9 @@ testUpgrade(
       admin: KAFKA_ERROR.NOT_CONTROLLER,
     });
     await raise();
+    // After a failed batch without idempotence, the next one ends the connection.
+    const [blocked] = await broker.produce("a", batchOf(["x"]));
+    assert.equal(blocked, NOT_LEADER_OR_FOLLOWER);
     assert.deepEqual(
       new Set(Object.values(await write("after"))),
       new Set([0]),

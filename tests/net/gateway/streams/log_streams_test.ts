@@ -225,11 +225,16 @@ Deno.test("a request does not modify a stream that replaces its target just befo
     for (const [name, [lastCall, request]] of Object.entries(cases)) {
       await t.step(name, async () => {
         await other.acquire("s", TEXT, owner("old"));
+        let isReplaced = false;
         const replacing: LogCalls = {
           ...calls,
           [lastCall]: async (body) => {
-            await other.delete("s");
-            await other.acquire("s", TEXT, owner("new"));
+            // The leader never stores an append without a position.
+            if (!isReplaced && (lastCall !== "append" || body.since)) {
+              isReplaced = true;
+              await other.delete("s");
+              await other.acquire("s", TEXT, owner("new"));
+            }
             return await calls[lastCall](body);
           },
         };

@@ -2,10 +2,7 @@
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/logs/log_commands.ts";
 import { createRaiseLevelCommand } from "../../../core/cluster/features/feature_state.ts";
-import {
-  createPartCommands,
-  encodeRestoreCommand,
-} from "../../../core/cluster/restore_state.ts";
+import { encodeRestoreCommand } from "../../../core/cluster/restore_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { LOGS, RESTORE } from "../../../core/cluster/section_tags.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -268,10 +265,13 @@ const CATALOG_EVENTS = {
 for (const [event, cause] of Object.entries(CATALOG_EVENTS)) {
   Deno.test(`Sections.catalogGeneration increases with ${event}`, () => {
     const sections = new Sections({});
-    const upload = { backup: "b", position: 0 };
-    for (const part of createPartCommands(sections.encode(), upload)) {
-      execute(sections, part);
-    }
+    const bytes = encodeRestoreCommand({
+      kind: "part",
+      backup: "b",
+      position: 0,
+      bytes: sections.encode(),
+    });
+    execute(sections, { section: RESTORE, bytes });
     const before = sections.catalogGeneration;
     cause(sections);
     assert.ok(sections.catalogGeneration > before);

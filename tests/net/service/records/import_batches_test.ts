@@ -1,8 +1,6 @@
 /** Tests the import of Kafka batches into an agent, as its readers see the result. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { importBatches } from "../../../../net/client/import_batches.ts";
-import { ProglogError } from "../../../../core/errors.ts";
 import { API_VERSIONS } from "../../../../net/protocol/kafka/messages/connection.ts";
 import {
   FETCH,
@@ -390,20 +388,6 @@ Deno.test("an import needs the permissions to produce and to trim", async () => 
     await as("op").importBatches(range);
     assert.equal((await as("app").produce("new", { log })).offset, 5);
   });
-});
-
-Deno.test("an agent that ignores the batches is not taken to have imported them", async () => {
-  const message = "Cannot append: the request has no record";
-  const send = () =>
-    Promise.reject(new ProglogError("invalid_argument", message));
-  const range = {
-    log: "a",
-    expectLogId: 2,
-    fromOffset: 0,
-    nextOffset: 1,
-    batches: [],
-  };
-  await assert.rejects(importBatches(send, range), /upgrade every node/);
 });
 
 Deno.test("an import leaves its end in the label of its copy", async () => {

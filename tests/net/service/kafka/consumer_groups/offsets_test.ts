@@ -246,7 +246,7 @@ function applyImport(leader: Leader, id: string, offset: number): void {
   assert.ok(leader.apply({ section: CONSUMER_GROUPS, bytes }).ok);
 }
 
-Deno.test("An import changes only unused groups, which do not expire, across snapshots", async () => {
+Deno.test("An import changes only uncommitted offsets, and an unused group does not expire, across snapshots", async () => {
   const leader = new Leader();
   leader.group.groupExpiryMs = 7 * DAY_MS;
   const ids = ["unused", "committed", "joined"];
@@ -255,7 +255,7 @@ Deno.test("An import changes only unused groups, which do not expire, across sna
   await leader.save("joined", { ...createGeneration(1, 1), members: [] });
   leader.sections.reset(leader.sections.encode());
   for (const id of ids) applyImport(leader, id, 2);
-  assert.deepEqual(ids.map((id) => leader.offsetOf(id)), [2, 5, 5]);
+  assert.deepEqual(ids.map((id) => leader.offsetOf(id)), [2, 5, 2]);
   leader.nowMs += 30 * DAY_MS;
   assert.deepEqual(await expireGroups(leader.group), ["committed", "joined"]);
 });

@@ -45,7 +45,7 @@ groups:
         annotations:
           summary: "The access rules of {{ $labels.instance }} have expired"
           description: "It rejects reads, writes and logins until a leader confirms its rules. `proglog doctor` shows whether it lacks a leader or has damaged entries."
-          runbook: docs/reference/operations.md#expired-access-rules
+          runbook: docs/reference/incidents.md#expired-access-rules
 
       - alert: ProglogHighNumberOfLeaderChanges
         expr: max by (job) (increase(proglog_server_leader_changes_seen_total[15m])) > 3
@@ -136,7 +136,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is running out of memory"
           description: "Restart it with a higher memory limit or --memory-budget. `proglog cluster usage` shows its tables and pools."
-          runbook: docs/reference/operations.md#memory
+          runbook: docs/reference/nodes.md#memory
 
       - alert: ProglogEventLoopSaturated
         expr: proglog_event_loop_saturated == 1
@@ -146,7 +146,7 @@ groups:
         annotations:
           summary: "The event loop of {{ $labels.instance }} is nearly saturated"
           description: "Let producers send larger batches, move consumers to followers, or give the node a faster core of its own."
-          runbook: docs/reference/operations.md#cpu
+          runbook: docs/reference/nodes.md#cpu
 
       - alert: ProglogCertificateExpires
         expr: proglog_certificate_expiry_timestamp_seconds - time() < 30 * 86400
@@ -442,7 +442,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of segments that wait to be packed"
           description: "Packing is blocked or too slow, so the disk fills. `proglog backup status` shows the cause."
-          runbook: docs/reference/operations.md#archive-and-packs
+          runbook: docs/reference/incidents.md#archive-and-packs
 
       - alert: ProglogPacksDamaged
         expr: proglog_packs_damaged > 0
@@ -452,7 +452,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} missing or damaged packs"
           description: "A local pack is repaired if another node has it. A pack in the archive has no other copy. `proglog backup status` names the packs."
-          runbook: docs/reference/operations.md#archive-and-packs
+          runbook: docs/reference/incidents.md#archive-and-packs
 
       - alert: ProglogErasureOverdue
         expr: proglog_erasure_overdue_seconds > 0
@@ -462,7 +462,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not erased deleted records, {{ $value | humanizeDuration }} after the deadline"
           description: "`proglog cluster pack` shows what blocks the erasure."
-          runbook: docs/reference/operations.md#archive-and-packs
+          runbook: docs/reference/incidents.md#archive-and-packs
 
       - alert: ProglogTaskPassOverdue
         expr: |
@@ -474,7 +474,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not completed a pass of {{ $labels.task }} for {{ $value | humanizeDuration }}"
           description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog backup status` shows the cause."
-          runbook: docs/reference/operations.md#long-tasks
+          runbook: docs/reference/incidents.md#long-tasks
 
       - alert: ProglogClockJumped
         expr: proglog_clock_jump_seconds > 3600
@@ -484,7 +484,7 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} is ahead of the trusted time"
           description: "Unless the cluster was down or idle for that long, correct the clock. Retention accepts the new time after a day."
-          runbook: docs/reference/operations.md#wrong-clocks
+          runbook: docs/reference/incidents.md#wrong-clocks
 
       - alert: ProglogProducersEvicted
         expr: increase(proglog_early_evictions_total{bound=~"producer_histories|transaction_producers"}[15m]) > 0
@@ -493,7 +493,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} forgets producers early"
           description: "Their retries may be stored twice. `proglog cluster usage` shows the limit. Make clients reuse their producers."
-          runbook: docs/reference/operations.md#shared-tables
+          runbook: docs/reference/nodes.md#shared-tables
 
       - alert: ProglogBackupBehind
         expr: proglog_backup_lag_seconds > proglog_backup_interval_seconds + 300
@@ -503,7 +503,7 @@ groups:
         annotations:
           summary: "The backup of {{ $labels.job }} is {{ $value | humanizeDuration }} behind"
           description: "A restore would lack the newest records. `proglog backup status` shows the cause."
-          runbook: docs/reference/operations.md#archive-and-packs
+          runbook: docs/reference/incidents.md#archive-and-packs
 
       - alert: ProglogArchiveNeedsOperator
         expr: proglog_archive_problem > 0
@@ -513,7 +513,7 @@ groups:
         annotations:
           summary: "The archive of {{ $labels.job }} has the problem {{ $labels.problem }}"
           description: "It does not end by itself. `proglog doctor` shows the cause and the command that resolves it."
-          runbook: docs/reference/operations.md#archive-and-packs
+          runbook: docs/reference/incidents.md#archive-and-packs
 
       - alert: ProglogArchiveFailing
         expr: sum by (job, instance) (increase(proglog_archive_request_failures_total[5m])) > 0 or max by (job, instance) (proglog_archive_test_failing) > 0
@@ -523,4 +523,4 @@ groups:
         annotations:
           summary: "Requests of {{ $labels.instance }} to the archive fail"
           description: "Old records cannot be read on this node. Repeat `proglog backup enable` to test the access of every node."
-          runbook: docs/reference/operations.md#archive-and-packs
+          runbook: docs/reference/incidents.md#archive-and-packs

@@ -364,7 +364,7 @@ tests:
             exp_annotations:
               summary: "The access rules of a have expired"
               description: "It rejects reads, writes and logins until a leader confirms its rules. `proglog doctor` shows whether it lacks a leader or has damaged entries."
-              runbook: docs/reference/operations.md#expired-access-rules
+              runbook: docs/reference/incidents.md#expired-access-rules
 
   - name: the leader and other nodes are lost
     interval: 1m
@@ -655,12 +655,12 @@ tests:
             exp_annotations:
               summary: "a has 2GiB of segments that wait to be packed"
               description: "Packing is blocked or too slow, so the disk fills. `proglog backup status` shows the cause."
-              runbook: docs/reference/operations.md#archive-and-packs
+              runbook: docs/reference/incidents.md#archive-and-packs
           - exp_labels: { job: proglog, instance: b, severity: warning }
             exp_annotations:
               summary: "b has 1MiB of segments that wait to be packed"
               description: "Packing is blocked or too slow, so the disk fills. `proglog backup status` shows the cause."
-              runbook: docs/reference/operations.md#archive-and-packs
+              runbook: docs/reference/incidents.md#archive-and-packs
       - alertname: ProglogPacksDamaged
         eval_time: 40m
         exp_alerts:
@@ -668,7 +668,7 @@ tests:
             exp_annotations:
               summary: "a has 2 missing or damaged packs"
               description: "A local pack is repaired if another node has it. A pack in the archive has no other copy. `proglog backup status` names the packs."
-              runbook: docs/reference/operations.md#archive-and-packs
+              runbook: docs/reference/incidents.md#archive-and-packs
       - alertname: ProglogErasureOverdue
         eval_time: 40m
         exp_alerts:
@@ -676,7 +676,7 @@ tests:
             exp_annotations:
               summary: "b has not erased deleted records, 40m 0s after the deadline"
               description: "`proglog cluster pack` shows what blocks the erasure."
-              runbook: docs/reference/operations.md#archive-and-packs
+              runbook: docs/reference/incidents.md#archive-and-packs
 
   - name: the clock of a has jumped, and b evicts producers
     interval: 1m
@@ -697,7 +697,7 @@ tests:
             exp_annotations:
               summary: "The clock of a is ahead of the trusted time"
               description: "Unless the cluster was down or idle for that long, correct the clock. Retention accepts the new time after a day."
-              runbook: docs/reference/operations.md#wrong-clocks
+              runbook: docs/reference/incidents.md#wrong-clocks
       - alertname: ProglogProducersEvicted
         eval_time: 10m
         exp_alerts:
@@ -710,7 +710,7 @@ tests:
             exp_annotations:
               summary: "b forgets producers early"
               description: "Their retries may be stored twice. `proglog cluster usage` shows the limit. Make clients reuse their producers."
-              runbook: docs/reference/operations.md#shared-tables
+              runbook: docs/reference/nodes.md#shared-tables
 
   - name: a copy owns the archive of a, while the problem of b ends in time
     interval: 1m
@@ -732,7 +732,7 @@ tests:
             exp_annotations:
               summary: "The archive of proglog has the problem archive_foreign"
               description: "It does not end by itself. `proglog doctor` shows the cause and the command that resolves it."
-              runbook: docs/reference/operations.md#archive-and-packs
+              runbook: docs/reference/incidents.md#archive-and-packs
 
   - name: the archive fails for a, while b has a long backup interval and one failure
     interval: 1m
@@ -757,7 +757,7 @@ tests:
             exp_annotations:
               summary: "The backup of proglog is 20m 0s behind"
               description: "A restore would lack the newest records. `proglog backup status` shows the cause."
-              runbook: docs/reference/operations.md#archive-and-packs
+              runbook: docs/reference/incidents.md#archive-and-packs
       - alertname: ProglogArchiveFailing
         eval_time: 20m
         exp_alerts:
@@ -765,7 +765,7 @@ tests:
             exp_annotations:
               summary: "Requests of a to the archive fail"
               description: "Old records cannot be read on this node. Repeat `proglog backup enable` to test the access of every node."
-              runbook: docs/reference/operations.md#archive-and-packs
+              runbook: docs/reference/incidents.md#archive-and-packs
 
   - name: a follower fails its test of the archive
     interval: 1m
@@ -782,7 +782,7 @@ tests:
             exp_annotations:
               summary: "Requests of b to the archive fail"
               description: "Old records cannot be read on this node. Repeat `proglog backup enable` to test the access of every node."
-              runbook: docs/reference/operations.md#archive-and-packs
+              runbook: docs/reference/incidents.md#archive-and-packs
 
   - name: a table and a quota are 80% full, and a dead letter cannot be written
     interval: 1m
@@ -935,12 +935,12 @@ tests:
             exp_annotations:
               summary: "a has not completed a pass of pack_scrub for 31d 0h 0m 0s"
               description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog backup status` shows the cause."
-              runbook: docs/reference/operations.md#long-tasks
+              runbook: docs/reference/incidents.md#long-tasks
           - exp_labels: { instance: a, task: archive_sweep, severity: warning }
             exp_annotations:
               summary: "a has not completed a pass of archive_sweep for 3d 0h 0m 0s"
               description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog backup status` shows the cause."
-              runbook: docs/reference/operations.md#long-tasks
+              runbook: docs/reference/incidents.md#long-tasks
 
   - name: one agent approaches its memory budget, and another exhausts it
     interval: 1m
@@ -979,7 +979,7 @@ tests:
             exp_annotations:
               summary: "The event loop of a is nearly saturated"
               description: "Let producers send larger batches, move consumers to followers, or give the node a faster core of its own."
-              runbook: docs/reference/operations.md#cpu
+              runbook: docs/reference/nodes.md#cpu
 
   - name: summaries name the topic and the partition of a queue
     interval: 1m

@@ -1,4 +1,4 @@
-# An example for three agents; see docs/observability.md.
+# An example for three agents; see docs/monitoring.md.
 global:
   scrape_interval: 15s
 rule_files:

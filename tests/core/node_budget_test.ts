@@ -33,7 +33,7 @@ Deno.test("computePoolLimits() leaves room for the largest batch in any budget",
 
 Deno.test("computePoolLimits() returns the limits in the manual", () => {
   const [headings, ...rows] = readTable(
-    "docs/reference/operations.md",
+    "docs/reference/nodes.md",
     "Pools",
   );
   for (const column of [1, 2, 3, 4]) {

@@ -1,5 +1,5 @@
 /**
- * Verifies the behavior that docs/reference/failures.md describes for a long reboot during
+ * Verifies the behavior that docs/guarantees.md describes for a long reboot during
  * other failures, an empty disk, and a copied data directory.
  */
 import assert from "node:assert/strict";
@@ -16,7 +16,7 @@ const GRACE_MS = 2_000;
  */
 const COPY_DETECTION_TIMEOUT_MS = 10_000;
 
-Deno.test("docs/reference/failures.md: a cluster handles a long reboot, an empty disk and a copied data directory", async () => {
+Deno.test("docs/guarantees.md: a cluster handles a long reboot, an empty disk and a copied data directory", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, {
       args: () => ["--left-grace", `${GRACE_MS}ms`],

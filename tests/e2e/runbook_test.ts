@@ -1,5 +1,5 @@
 /**
- * Runs the commands of docs/runbook.md, the backup of docs/storage.md and two repairs
+ * Runs the commands of docs/runbook.md, the backup of docs/backup.md and two repairs
  * of docs/reference/disaster_recovery.md, each on a cluster in the state that its section
  * describes. Transactions commit and abort throughout, and one is open during each.
  */
@@ -29,7 +29,7 @@ type Run = (
 
 /** The pages of the blocks that are not in the runbook. */
 const PAGES = {
-  "backup-file": "storage.md",
+  "backup-file": "backup.md",
   "repair": "reference/disaster_recovery.md",
   "recover": "reference/disaster_recovery.md",
 };

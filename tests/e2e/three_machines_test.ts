@@ -1,5 +1,5 @@
 /**
- * Runs the commands of docs/deployment.md, docs/reference/operations.md and
+ * Runs the commands of docs/deployment.md, docs/reference/installation.md and
  * docs/runbook.md verbatim on simulated machines: a manual setup, a systemd setup,
  * certificate renewal, an upgrade, and the replacement of a machine.
  */
@@ -18,8 +18,8 @@ const RELEASE = "cd /srv/proglog\n";
 const ON_SERVICE = "export CONFIG_DIR=/etc/proglog\n";
 
 const deployment = (name: string) => readScript("deployment.md", name);
-const operations = (name: string) =>
-  readScript("reference/operations.md", name);
+const installation = (name: string) =>
+  readScript("reference/installation.md", name);
 const runbook = (name: string) => readScript("runbook.md", name);
 
 const STEPS: readonly [
@@ -47,11 +47,11 @@ testWith(
 );
 
 async function startManually(machines: Machines): Promise<void> {
-  const agent = await operations("agent");
+  const agent = await installation("agent");
   const use = "proglog produce hello; proglog consume; proglog status";
   const install = "install dist/proglog /usr/local/bin";
   for (const name of INITIAL_NODES) await machines.run(name, RELEASE + install);
-  await machines.run("log1", await operations("certificates"));
+  await machines.run("log1", await installation("certificates"));
   for (const name of INITIAL_NODES) machines.start(name, agent);
   await untilVoters(machines, INITIAL_NODES);
   assert.match(await machines.run("log2", use), /^0\nhello\nhealthy\n/);

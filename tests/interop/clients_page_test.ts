@@ -26,9 +26,9 @@ import { goLibrary } from "./restarts/libraries.ts";
 const ROOT = join(INTEROP_DIRECTORY, "../..");
 const PROTOS = join(ROOT, "net/rpc/proto");
 
-/** Returns the code of a block of the reference. */
-async function readExample(name: string): Promise<string> {
-  const blocks = await readCodeBlocks("docs/reference/records.md");
+/** Returns the code of a block of a page. */
+async function readExample(page: string, name: string): Promise<string> {
+  const blocks = await readCodeBlocks(page);
   return blocks.find((block) => block.name === name).code;
 }
 
@@ -95,9 +95,12 @@ testWith(
 
 testWith(
   curl(),
-  "docs/reference/records.md: the HTTP stream example works",
+  "docs/streams.md: the HTTP stream example works",
   async () => {
-    const program = { code: await readExample("stream"), file: "stream.sh" };
+    const program = {
+      code: await readExample("docs/streams.md", "stream"),
+      file: "stream.sh",
+    };
     const text = await runExample(program, (file) => ["bash", file]);
     assert.equal(text, '[{"hello":1},{"hello":2}]');
   },
@@ -226,7 +229,7 @@ testWith(
       };
       const server = Object.entries(files).reduce(
         (text, [documented, actual]) => text.replace(documented, actual),
-        await readExample("proxy"),
+        await readExample("docs/reference/records.md", "proxy"),
       );
       await using proxy = await startNginx(workspace, server);
       const ca = await Deno.readTextFile(workspace.path("config/ca.pem"));

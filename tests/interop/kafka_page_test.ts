@@ -111,7 +111,6 @@ testWith(
   () =>
     runPage("docs/kafka.md", {
       before: ["proglog certs init"],
-      coveredElsewhere: ["copy"],
       replacements: {
         "kafka-console-consumer.sh": toolCommand("consumer.ConsoleConsumer"),
         "kafka-console-share-consumer.sh": toolCommand(

@@ -1,6 +1,6 @@
 /**
  * Moves topics and groups with MirrorMaker 2 and the files of examples/kafka, of
- * which only the addresses are changed: to Apache Kafka as in docs/compatibility.md,
+ * which only the addresses are changed: to Apache Kafka as in docs/kafka_migration.md,
  * and from it as in docs/reference/kafka_behavior.md.
  */
 import assert from "node:assert/strict";
@@ -45,8 +45,9 @@ testWith(
         "mv *.properties .proglog && cd .proglog",
         "cat root-client-key.pem root-client.pem > root-keystore.pem",
       ],
+      coveredElsewhere: ["copy"],
     };
-    await Transcript.use("docs/compatibility.md", options, async (shell) => {
+    await Transcript.use("docs/kafka_migration.md", options, async (shell) => {
       const kafka = new Clients({ "bootstrap.servers": broker.address });
       const proglog = connectToAgent(shell);
 

@@ -187,12 +187,13 @@ async function refuseOtherContent(shell: Shell): Promise<void> {
 }
 
 async function verifyDownloads(shell: Shell): Promise<void> {
-  const blocks = await readCodeBlocks("docs/reference/operations.md");
+  const blocks = await readCodeBlocks("docs/reference/installation.md");
   const { code } = blocks.find(({ name }) => name === "verify-release")!;
   const executable = `proglog-${VERSION}-linux-amd64`;
   // The commands run without -e, as in a user's shell.
-  const verifyAfter = (change: string) =>
-    `cd $(mktemp -d -p .) && cp ../github/{SHA256SUMS*,${executable}} ../minisign.pub .
+  const verifyAfter = (
+    change: string,
+  ) => `cd $(mktemp -d -p .) && cp ../github/{SHA256SUMS*,${executable}} ../minisign.pub .
     ${change}
     set +e
     ${code}`;

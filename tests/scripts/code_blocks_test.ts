@@ -106,16 +106,16 @@ Deno.test("findBlocksNotRun() accepts only transcripts, their files and named bl
     ["sh", "", ""],
   ].map(([language, name, code], line) => ({ language, name, code, line }));
   const findLines = (...tests: string[]) =>
-    findBlocksNotRun("docs/logs.md", blocks, tests).map(({ line }) => line);
+    findBlocksNotRun("docs/concepts.md", blocks, tests).map(({ line }) => line);
   assert.deepEqual(
     findLines(
-      'runPage("docs/logs.md", { coveredElsewhere: ["skipped"] })',
-      'readScript("logs.md", "named")',
+      'runPage("docs/concepts.md", { coveredElsewhere: ["skipped"] })',
+      'readScript("concepts.md", "named")',
       'readScript("kafka.md", "of-another-page")',
     ),
     [3, 4, 6, 7],
   );
-  assert.equal(findLines('read("docs/logs.md")').length, blocks.length);
+  assert.equal(findLines('read("docs/concepts.md")').length, blocks.length);
 });
 
 Deno.test("a test runs every code block of the guides and the reference", async () => {

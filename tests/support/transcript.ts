@@ -2,8 +2,8 @@
  * Runs the `console` blocks of a page in a shell, against real agents, and
  * compares the output with the page. A typical test is one call:
  *
- *     Deno.test("docs/logs.md: the commands print what the page shows", () =>
- *       runPage("docs/logs.md", { before: START_AGENT }));
+ *     Deno.test("docs/concepts.md: the commands print what the page shows", () =>
+ *       runPage("docs/concepts.md", { before: START_AGENT }));
  *
  * To act between blocks, use `Transcript.use` with `run`, `type` and `start`.
  * Either way, the test fails if a `console` block of the page was not run.

@@ -19,7 +19,7 @@ Deno.test("docs/security.md: the commands print what the page shows", () =>
     );
     const listKeys = () => shell.type("proglog cluster gossip keys list");
     const oldKeys = await listKeys();
-    await shell.type(await readScript("reference/operations.md", "gossip"));
+    await shell.type(await readScript("reference/certificates.md", "gossip"));
     const newKeys = await listKeys();
     assert.notEqual(newKeys, oldKeys);
     assert.equal(newKeys.split("\n").length, oldKeys.split("\n").length);
@@ -62,31 +62,3 @@ async function checkGrants(shell: Transcript): Promise<void> {
   await shell.start("proglog work shop-mail --token-file team.token --exec cat")
     .waitForOutput(/^hello$/m);
 }
-
-Deno.test("docs/reference/file_access.md: the example files and commands work", () =>
-  Transcript.use("docs/reference/file_access.md", {}, async (shell) => {
-    const [issue, agent, revoke] = shell.block("tokens").code.split("\n");
-    await shell.type(`proglog certs init && ${issue}`);
-    shell.write(
-      ".proglog/policy.csv",
-      shell.block("policy").code + shell.block("shared").code,
-    );
-    await shell.type(agent);
-    assert.equal(
-      await shell.type(
-        "proglog produce x && proglog consume --token-file alice.token",
-      ),
-      "0\nx\n",
-    );
-    assert.match(
-      await shell.type(
-        "proglog access explain shop-blue consume:cursor:orders:billing",
-      ),
-      /is allowed/,
-    );
-    assert.match(
-      await shell.type(shell.block("import").code),
-      /token \w+ of alice/,
-    );
-    assert.match(await shell.type(revoke), /alice/);
-  }));

@@ -13,12 +13,12 @@ export async function followGuide({ source, sourceAddress }: Migration) {
   }
   const group = { group: "billing", topic: "orders", reset: "earliest" };
   await source.call("consume", { ...group, count: 900 });
-  await runPage("docs/kafka.md", {
+  await runPage("docs/kafka_migration.md", {
     before: [
       "proglog certs init",
       "proglog agent --kafka-addr 127.0.0.1:9092 --kafka-defaults &",
     ],
     replacements: { "kafka1:9092": sourceAddress },
-    coveredElsewhere: ["start", "kcat", "java", "share"],
+    coveredElsewhere: ["leave"],
   });
 }

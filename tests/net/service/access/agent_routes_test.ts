@@ -1,7 +1,7 @@
 /**
  * The table of the routes that an agent serves in addition to the operations of
  * its service. None needs a permission. The expected values are those of
- * docs/security.md and docs/observability.md.
+ * docs/security.md and docs/monitoring.md.
  *
  * The agent's subsystems assemble these routes, so the test runs a real agent.
  */

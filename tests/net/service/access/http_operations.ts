@@ -1,6 +1,6 @@
 /**
  * The HTTP routes that are not gRPC methods. The permissions are those of
- * docs/clients.md, docs/recipes.md and docs/logs.md.
+ * docs/clients.md, docs/recipes.md and docs/concepts.md.
  */
 import {
   GENERATION,

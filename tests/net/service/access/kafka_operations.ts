@@ -1,4 +1,4 @@
-/** The Kafka APIs. The permissions are those of docs/reference/file_access.md. */
+/** The Kafka APIs. The permissions are those of docs/reference/access.md. */
 import { TopicIds } from "../../../../net/gateway/kafka/topic_ids.ts";
 import * as acls from "../../../../net/protocol/kafka/messages/acls.ts";
 import * as admin from "../../../../net/protocol/kafka/messages/admin.ts";
@@ -57,9 +57,11 @@ function partition(fields: object | number) {
 
 function clusterOperations(): Operation[] {
   const metadata = (name: string, allowAutoTopicCreation: boolean) =>
-    kafka(cluster.METADATA, { topics: [{ name }], allowAutoTopicCreation }, {
-      versionMin: allowAutoTopicCreation ? 0 : 4,
-    });
+    kafka(
+      cluster.METADATA,
+      { topics: [{ name }], allowAutoTopicCreation },
+      { versionMin: allowAutoTopicCreation ? 0 : 4 },
+    );
   return [
     row(metadata("orders", false), canSee("orders"), "any node"),
     row(
@@ -176,9 +178,11 @@ function recordOperations(): Operation[] {
       "leader",
     ),
     row(
-      kafka(records.PRODUCE, { acks: -1, topics: secondPartition }, {
-        versionMin: 3,
-      }),
+      kafka(
+        records.PRODUCE,
+        { acks: -1, topics: secondPartition },
+        { versionMin: 3 },
+      ),
       has("produce", "orders-topic"),
       "leader",
       { variant: "to partition 1", setup: withTopic },
@@ -370,10 +374,11 @@ function groupOperations(
       fenced,
     ),
     row(
-      kafka(groups.LEAVE_GROUP, {
-        groupId,
-        members: [{ groupInstanceId: "i" }],
-      }, { versionMin: 3 }),
+      kafka(
+        groups.LEAVE_GROUP,
+        { groupId, members: [{ groupInstanceId: "i" }] },
+        { versionMin: 3 },
+      ),
       mayUse,
       "any node",
     ),
@@ -395,12 +400,16 @@ function shareRecordRequest(groupId: string, { releases }): Request {
       const logId = node.group.replica.logs.findId("orders");
       const topicId = new TopicIds("cluster").fromLogId(logId);
       const send = (api, fields, entry) =>
-        kafka(api, {
-          groupId,
-          memberId: `m${version}`,
-          topics: [{ topicId, partitions: [entry] }],
-          ...fields,
-        }, { versionMax: version }).forms[0].send(node, subject);
+        kafka(
+          api,
+          {
+            groupId,
+            memberId: `m${version}`,
+            topics: [{ topicId, partitions: [entry] }],
+            ...fields,
+          },
+          { versionMax: version },
+        ).forms[0].send(node, subject);
       const fetched = await send(
         shareRecords.SHARE_FETCH,
         { maxRecords: 1 },
@@ -498,9 +507,11 @@ function transactionOperations(
       "leader",
     ),
     row(
-      kafka(records.PRODUCE, { acks: -1, ...partition({ records: batch }) }, {
-        versionMin: 3,
-      }),
+      kafka(
+        records.PRODUCE,
+        { acks: -1, ...partition({ records: batch }) },
+        { versionMin: 3 },
+      ),
       mayProduce,
       "leader",
     ),

@@ -1,4 +1,4 @@
-/** The methods that list and abort open transactions. The permissions are those of docs/reference/file_access.md. */
+/** The methods that list and abort open transactions. The permissions are those of docs/reference/access.md. */
 import { INIT_PRODUCER_ID } from "../../../../net/protocol/kafka/messages/records.ts";
 import { ADD_PARTITIONS_TO_TXN } from "../../../../net/protocol/kafka/messages/transactions.ts";
 import { Transactions } from "../../../../net/rpc/gen/proglog/v1/transactions_pb.ts";

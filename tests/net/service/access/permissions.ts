@@ -1,6 +1,6 @@
 /**
  * The policies under which every operation is attempted, and a model of
- * docs/reference/file_access.md that says what each of them permits.
+ * docs/reference/access.md that says what each of them permits.
  */
 import { MODEL_TEMPLATE } from "../../../../certs/acl_templates.ts";
 import {

@@ -1,6 +1,6 @@
 /**
  * The methods of the gRPC API. The permissions are those of the protos,
- * docs/reference/file_access.md, docs/logs.md and docs/work_queues.md.
+ * docs/reference/access.md, docs/concepts.md and docs/jobs.md.
  */
 import { SUPPORTED_LEVEL } from "../../../../core/cluster/features/feature_levels.ts";
 import type { Action } from "../../../../core/actions.ts";

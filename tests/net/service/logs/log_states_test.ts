@@ -1,6 +1,6 @@
 /**
  * Sends a request of every protocol to a log in every state. The expected results
- * are those of docs/logs.md, docs/clients.md, docs/kafka.md and docs/reference/disaster_recovery.md.
+ * are those of docs/concepts.md, docs/clients.md, docs/kafka.md and docs/reference/disaster_recovery.md.
  */
 import assert from "node:assert/strict";
 import { Sections } from "../../../../core/cluster/sections.ts";
@@ -301,18 +301,20 @@ const ROWS: Record<string, Row> = {
   },
   "Kafka's Metadata": {
     request: ({ topic }) =>
-      kafka(METADATA, {
-        topics: [{ name: topic }],
-        allowAutoTopicCreation: false,
-      }, { versionMin: 4 }),
+      kafka(
+        METADATA,
+        { topics: [{ name: topic }], allowAutoTopicCreation: false },
+        { versionMin: 4 },
+      ),
     absent: UNKNOWN_TOPIC,
   },
   "Kafka's Produce without a key": {
     request: (target) =>
-      kafka(records.PRODUCE, {
-        acks: -1,
-        ...toKafkaTopics(target, { records: batchOf(["new"]) }),
-      }, { versionMin: 8 }),
+      kafka(
+        records.PRODUCE,
+        { acks: -1, ...toKafkaTopics(target, { records: batchOf(["new"]) }) },
+        { versionMin: 8 },
+      ),
     absent: UNKNOWN_TOPIC,
     results: {
       compacted: "INVALID_RECORD",

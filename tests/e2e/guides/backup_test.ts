@@ -1,8 +1,8 @@
-/** Runs the archive and the restore drill of docs/storage.md. */
+/** Runs the archive and the restore drill of docs/backup.md. */
 import { runPage, START_AGENT } from "../../support/transcript.ts";
 
-Deno.test("docs/storage.md: the commands print what the page shows", () =>
-  runPage("docs/storage.md", {
+Deno.test("docs/backup.md: the commands print what the page shows", () =>
+  runPage("docs/backup.md", {
     before: [
       ...START_AGENT,
       "proglog topics create orders && proglog produce --topic orders plums",

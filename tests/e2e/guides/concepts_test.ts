@@ -1,11 +1,11 @@
-/** Runs the examples of docs/logs.md and of its reference. */
+/** Runs the examples of docs/concepts.md and of its reference. */
 import assert from "node:assert/strict";
 import { TestCluster } from "../../cli/support/cluster.ts";
 import { readCodeBlocks } from "../../support/code_blocks.ts";
 import { runPage, START_AGENT } from "../../support/transcript.ts";
 
-Deno.test("docs/logs.md: the commands print what the page shows", () =>
-  runPage("docs/logs.md", { before: START_AGENT, fails: /# not found/ }));
+Deno.test("docs/concepts.md: the commands print what the page shows", () =>
+  runPage("docs/concepts.md", { before: START_AGENT, fails: /# not found/ }));
 
 Deno.test("docs/reference/records.md: a reader's producer fences its predecessor", async () => {
   await using cluster = await TestCluster.start();

@@ -1,20 +1,23 @@
-/** Runs the commands and the console filter of docs/observability.md. */
+/** Runs the commands and the console filter of docs/monitoring.md. */
 import assert from "node:assert/strict";
 import { createFilter } from "../../../cli/console/ui/row_filter.ts";
 import { Row } from "../../../cli/console/ui/rows.ts";
 import { Transcript } from "../../support/transcript.ts";
 
-Deno.test("docs/observability.md: the commands print what the page shows", () =>
-  Transcript.use("docs/observability.md", {
+Deno.test("docs/monitoring.md: the commands print what the page shows", () =>
+  Transcript.use("docs/monitoring.md", {
     before: [
       "proglog certs init",
-      ...[8400, 8403, 8406].map((port, index) =>
-        `proglog agent --node-name log${index + 1} --data-dir log${index + 1} \\
+      ...[8400, 8403, 8406].map((
+        port,
+        index,
+      ) => `proglog agent --node-name log${index + 1} --data-dir log${
+        index + 1
+      } \\
           --rpc-port ${port} --bind-addr 127.0.0.1:${
-          port + 1
-        } --http-addr none \\
-          ${index === 0 ? "" : "--join 127.0.0.1:8401"} &`
-      ),
+            port + 1
+          } --http-addr none \\
+          ${index === 0 ? "" : "--join 127.0.0.1:8401"} &`),
     ],
     eventually: /status|doctor/,
     fails: /doctor/,
@@ -24,9 +27,9 @@ Deno.test("docs/observability.md: the commands print what the page shows", () =>
     await shell.run("doctor");
   }));
 
-Deno.test("docs/observability.md: the example filter selects records", async () => {
+Deno.test("docs/monitoring.md: the example filter selects records", async () => {
   const page = await Deno.readTextFile(
-    new URL("../../../docs/observability.md", import.meta.url),
+    new URL("../../../docs/monitoring.md", import.meta.url),
   );
   const [, code] = /`(json\..*?)`/.exec(page)!;
   const filter = createFilter({ search: "", code });

@@ -1,4 +1,4 @@
-/** Builds the application of docs/work_queues.md. */
+/** Builds the application of docs/jobs.md. */
 import assert from "node:assert/strict";
 import { START_AGENT, Transcript } from "../../support/transcript.ts";
 
@@ -26,8 +26,8 @@ const OTHER_CALLS = `
   await Promise.all([mailer.close(), client.close()]);
 `;
 
-Deno.test("docs/work_queues.md: the mail service works with the documented grants", () =>
-  Transcript.use("docs/work_queues.md", OPTIONS, async (transcript) => {
+Deno.test("docs/jobs.md: the mail service works with the documented grants", () =>
+  Transcript.use("docs/jobs.md", OPTIONS, async (transcript) => {
     await transcript.run("setup");
     Deno.writeTextFileSync(`${transcript.home}/other.mjs`, OTHER_CALLS);
     assert.equal(

@@ -4,6 +4,7 @@
  * its released type, unless the release had deprecated it.
  */
 import assert from "node:assert/strict";
+import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { testWithRelease } from "./support/released_program.ts";
 import { CURRENT_SOURCES } from "./support/surface.ts";
@@ -29,6 +30,9 @@ type Open<T> = T extends Leaf ? T
     ? ((...args: Each<A>) => Open<R>) & ((...args: Each<B>) => Open<S>)
   : Members<T>;
 `;
+
+/** The exports that lost a part about older agents or levels. The changelog lists them. */
+const CHANGED = ["FeatureLevelRaise", "ResumableStoreError"];
 
 testWithRelease(
   "code written against the released types compiles with the current ones",
@@ -98,7 +102,7 @@ async function generateChecks(sources: string): Promise<string> {
   const modules = paths.map((path) => join(sources, path));
   const { nodes } = JSON.parse(await deno(["doc", "--json", ...modules]));
   // A program passes only instances of the current class here, never its own.
-  const internal = new Set(["fallbackQueues"]);
+  const internal = new Set(["fallbackQueues", ...findDeprecated(sources)]);
   const lines = await Promise.all(modules.map(async (module, n) => {
     const values = Object.keys(await import(module));
     const { symbols } = nodes[`file://${module}`];
@@ -107,7 +111,7 @@ async function generateChecks(sources: string): Promise<string> {
       `import type * as now${n} from "../${paths[n]}";`,
       ...symbols.map((symbol: Documentation) => {
         const { name, declarations } = symbol;
-        if (declarations.some(isInternal)) return "";
+        if (declarations.some(isInternal) || CHANGED.includes(name)) return "";
         const members = findInternalMembers(symbol);
         for (const member of members) internal.add(member);
         if (!values.includes(name)) {
@@ -146,6 +150,14 @@ function findInternalMembers({ declarations }: Documentation): string[] {
 function isInternal({ jsDoc }: Pick<Documented, "jsDoc">): boolean {
   const { tags = [] } = jsDoc ?? {};
   return tags.some(({ kind }) => kind === "internal" || kind === "deprecated");
+}
+
+/** Returns the deprecated members of all types, including those that are not exported. */
+function findDeprecated(sources: string): string[] {
+  const pattern = /@deprecated[^/]*\/\s+(?:readonly |get )?(\w+)[(:]/g;
+  return globSync(join(sources, "{core,net}/**/*.ts"))
+    .flatMap((path) => [...readFileSync(path, "utf8").matchAll(pattern)])
+    .map(([, name]) => name!);
 }
 
 async function typeCheck(directory: string): Promise<string> {

@@ -177,7 +177,8 @@ function collectJsonKeys(
   return [...types].flatMap(([path, found]): SurfaceEntry[] => {
     const [owner = "", key = ""] = path.split("\n");
     const item = key === "" ? "output" : `key ${key.replace(/^\./, "")}`;
-    return HISTORY_DEPENDENT_KEYS.test(item)
+    // The keys of an object imply the object.
+    return HISTORY_DEPENDENT_KEYS.test(item) || found.has("object")
       ? []
       : [[owner, item, formatTypes(found)]];
   });

@@ -19,9 +19,9 @@ Deno.test("each differing setting is reported with the minority first", () => {
   }
 });
 
-Deno.test("older and unreachable nodes are not compared", () => {
+Deno.test("nodes without digests and unreachable nodes are not compared", () => {
   assert.deepEqual(
-    findSettingDifferences([node("a", SAME), node("old", {}), {
+    findSettingDifferences([node("a", SAME), node("b", {}), {
       status: undefined,
     }]),
     [],

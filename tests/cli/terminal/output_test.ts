@@ -130,12 +130,7 @@ Deno.test("describeFailure() does not present a failed transfer as a lost connec
     details: { transfer_target: "b" },
   });
   const forwarded = toCallerError(leaderRequestError(error), "no");
-  const fromOlderNode = new ProglogError(
-    "outcome_unknown",
-    `Outcome unknown: lost the connection to the leader: ${message}`,
-    { details: error.details },
-  );
-  for (const failure of [error, forwarded, fromOlderNode]) {
+  for (const failure of [error, forwarded]) {
     assert.equal(
       describeFailure(failure, "cluster transfer-leader").text,
       `proglog: ${message}. \`proglog status\` shows the leader and the state of each node`,

@@ -17,6 +17,8 @@ const BEGIN_MS = 4_000;
 const POLL_MS = 100;
 /** Maximum duration of a step, including the recovery from its faults. */
 const STEP_MAX_MS = 20_000;
+/** The time after which the checker expects all nodes to know each other. */
+const SETTLE_MS = 1_200;
 const ISOLATION_CHANCE = 0.2;
 
 /** The restart of one machine with a release. */
@@ -40,6 +42,7 @@ export class RollingUpgrade implements UpgradeObserver {
   /** The node that the operator is restarting, which no one else may start. */
   #restarting: SimNode | undefined;
   #isolated: SimNode | undefined;
+  #hasTransferred = false;
 
   constructor(world: NodeWorld, { seed, hasRollback }: NodeSimOptions) {
     this.#world = world;
@@ -115,12 +118,26 @@ export class RollingUpgrade implements UpgradeObserver {
     events.after(POLL_MS, () => this.#poll());
     const isReady = events.nowMs >= BEGIN_MS && this.#pendingCount === 0;
     if (!isReady || !this.#isServing) return;
+    if (this.#steps.length === 1 && !this.#hasTransferred) {
+      return this.#transferToUpgraded();
+    }
     const step = this.#steps.shift();
     if (step === undefined || step.node.release === step.release) return;
     // The raise ends the rollback.
     if (step.release === "previous" && this.#checker.isRaised) return;
     this.#restart(step);
     this.#scheduleFaults();
+  }
+
+  /** Lets an upgraded node lead while the last older one is in contact. */
+  #transferToUpgraded(): void {
+    this.#hasTransferred = true;
+    this.#after(SETTLE_MS, () => {
+      const leader = this.#nodes.find(({ replica }) => replica?.isLeader);
+      const upgraded = this.#nodes.find(({ release }) => release === "current");
+      this.#world.transfer(leader?.replica, upgraded?.nodeId ?? "");
+      this.#after(2 * POLL_MS, () => {});
+    });
   }
 
   /** Whether all machines run, and are the voters of one leader. */

@@ -8,7 +8,7 @@ export interface SimulatorPlan {
   readonly name: string;
   /** The number of consecutive seeds in the tier "test". */
   readonly testSeeds: number;
-  /** The fresh seeds that have failed. The tier "test" runs them too. */
+  /** The fresh seeds that have failed. The tier "ci" runs them. */
   readonly regressionSeeds: readonly number[];
   /** The number of seeds in a soak. */
   readonly soakSeeds: number;

@@ -3,13 +3,14 @@
  * test files to tiers.
  */
 import { spawnSync } from "node:child_process";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { Change } from "./changes.ts";
-import { LAST_RELEASE, type Release, RELEASES } from "./released.ts";
+import { type Release, RELEASES } from "./released.ts";
 import { FIRST_FIXED_SEED, type SimulatorPlan, SIMULATORS } from "./seeds.ts";
 import type { Phase, Step } from "./steps.ts";
 import {
   findUnitGroup,
+  isSlowProcessTest,
   listProcessTests,
   listUnitTests,
   type Tier,
@@ -32,6 +33,11 @@ const MUTANT_SHARDS = 20;
  */
 const GC_FLAGS =
   "--min-semi-space-size=16,--initial-old-space-size=1024,--single-threaded-gc,--no-memory-reducer";
+/**
+ * The number of short test files that share a process in the tier "ci". A process spends
+ * several seconds on loading the product, and as long on each worker that runs commands.
+ */
+const BATCH_FILES = 8;
 /** Matches the path of a unit test of the product or its simulators. */
 const UNIT_TEST_PATTERN = /^tests\/(cli|core|net|sim)\//;
 
@@ -142,7 +148,7 @@ interface TaskSteps {
 
 function listSteps(
   task: Task,
-  { seed, seedCount, change }: RunOptions,
+  { seed, seedCount, change, texts }: RunOptions,
 ): TaskSteps {
   switch (task) {
     case "ok":
@@ -157,12 +163,14 @@ function listSteps(
       return { concurrent: [...STATIC_CHECKS, ...simulations, ...tests] };
     }
     case "test:ci": {
-      const env = {
-        PROGLOG_BIN: EXECUTABLE,
-        TEST_RELEASES: Deno.env.get("TEST_RELEASES") ||
-          LAST_RELEASE.version,
+      // A selection names files, so each of them needs a step.
+      const tests = createProcessSteps("ci", texts.length > 0 ? 1 : BATCH_FILES);
+      return {
+        concurrent: [
+          ...SIMULATORS.flatMap(createRegressionSteps),
+          ...addVariables(tests, { PROGLOG_BIN: EXECUTABLE }),
+        ],
       };
-      return { concurrent: addVariables(createProcessSteps("ci"), env) };
     }
     case "test:ecosystem": {
       const env = { PROGLOG_BIN: EXECUTABLE };
@@ -233,15 +241,22 @@ interface SeedRange {
 }
 
 /** Returns the step of a simulator in the tier "test". */
-function createFixedStep(
-  { name, testSeeds, regressionSeeds }: SimulatorPlan,
-): Step {
-  const step = createSimulatorStep(name, {
+function createFixedStep({ name, testSeeds }: SimulatorPlan): Step {
+  return createSimulatorStep(name, {
     from: FIRST_FIXED_SEED,
     count: testSeeds,
   });
-  const flags = regressionSeeds.flatMap((seed) => ["--also", `${seed}`]);
-  return { ...step, args: [...step.args, ...flags] };
+}
+
+/** Returns the step that runs the regression seeds of a simulator, if it has any. */
+function createRegressionSteps(
+  { name, regressionSeeds: [first, ...others] }: SimulatorPlan,
+): Step[] {
+  if (first === undefined) return [];
+  const step = createSimulatorStep(name, { from: first, count: 1 });
+  const flags = others.flatMap((seed) => ["--also", `${seed}`]);
+  const args = [...step.args, ...flags];
+  return [{ ...step, name: `sim:${name} regressions`, args }];
 }
 
 /** Returns the step that checks that a simulator reaches all required events. */
@@ -298,24 +313,30 @@ function getUnitArguments(
 }
 
 /**
- * Returns one step for the unit tests of each group, and one for each other
- * file. With the threads of `deno test --parallel`, a child process of one test can
- * inherit a file that another test is writing, and running that file then fails with
- * ETXTBSY.
+ * Returns one step for the unit tests of each group, and one for each batch of the other
+ * files of a folder. With the threads of `deno test --parallel`, a child process of one
+ * test can inherit a file that another test is writing, and running that file then fails
+ * with ETXTBSY.
  */
-function createProcessSteps(tier: Tier): Step[] {
-  const groups = Map.groupBy(
-    listProcessTests(tier),
-    (file) => UNIT_TEST_PATTERN.test(file) ? findUnitGroup(file)! : file,
-  );
-  return [...groups].map(([name, files]) =>
-    files.includes(name)
-      ? { name, args: ["test", "-A", "--no-check", name] }
-      : {
-        name: `${name} of the tier ${tier}`,
-        args: [...getUnitArguments(name), ...files],
-      }
-  );
+function createProcessSteps(tier: Tier, batchFiles = 1): Step[] {
+  const groups = Map.groupBy(listProcessTests(tier), (file) => {
+    if (UNIT_TEST_PATTERN.test(file)) return findUnitGroup(file)!;
+    return batchFiles === 1 || isSlowProcessTest(file) ? file : dirname(file);
+  });
+  return [...groups].flatMap(([name, files]) => {
+    if (files.includes(name)) {
+      return { name, args: ["test", "-A", "--no-check", name] };
+    }
+    const count = UNIT_GROUPS.includes(name)
+      ? 1
+      : Math.ceil(files.length / batchFiles);
+    return Array.from({ length: count }, (_, index) => ({
+      name: `${name} of the tier ${tier}${
+        count === 1 ? "" : `, ${index + 1}/${count}`
+      }`,
+      args: [...getUnitArguments(name), ...takeShard(files, { index, count })],
+    }));
+  });
 }
 
 function addVariables(

@@ -10,7 +10,7 @@
  *   seeds, all releases and tests of full size.
  */
 import { globSync } from "node:fs";
-import { join } from "node:path";
+import { join, matchesGlob } from "node:path";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 
@@ -238,6 +238,11 @@ export function findUnitGroup(file: string): string | undefined {
 export function listProcessTests(tier: Tier): string[] {
   const tiers = assignProcessTests();
   return [...tiers.keys()].filter((file) => tiers.get(file) === tier);
+}
+
+/** Reports whether a file takes so long that it shares its process with no other. */
+export function isSlowProcessTest(file: string): boolean {
+  return SLOW_PROCESS_TESTS.some((pattern) => matchesGlob(file, pattern));
 }
 
 /** The result of `assignProcessTests`, whose globs read many directories. */

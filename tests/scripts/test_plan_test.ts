@@ -95,13 +95,13 @@ Deno.test("planTask() plans the same steps of the first two tiers for any fresh 
   }
 });
 
-Deno.test("planTask() runs the regression seeds in the first tier", () => {
+Deno.test("planTask() runs the regression seeds in the second tier", () => {
   for (const { name, regressionSeeds } of SIMULATORS) {
-    const { args } = listSteps("test").find(({ args }) =>
+    const { args = [] } = listSteps("test:ci").find(({ args }) =>
       args.includes(`sim:${name}`)
-    )!;
-    const added = args.filter((_, n) => args[n - 1] === "--also").map(Number);
-    assert.deepEqual(added, regressionSeeds);
+    ) ?? {};
+    const seeds = args.filter((_, n) => /^--(from|also)$/.test(args[n - 1]));
+    assert.deepEqual(seeds.map(Number), regressionSeeds);
   }
 });
 

@@ -164,7 +164,10 @@ function listSteps(
     }
     case "test:ci": {
       // A selection names files, so each of them needs a step.
-      const tests = createProcessSteps("ci", texts.length > 0 ? 1 : BATCH_FILES);
+      const tests = createProcessSteps(
+        "ci",
+        texts.length > 0 ? 1 : BATCH_FILES,
+      );
       return {
         concurrent: [
           ...SIMULATORS.flatMap(createRegressionSteps),

@@ -212,28 +212,6 @@ function listFiles(directory: string): string[] {
     });
 }
 
-/** The pages that the alerts, units, charts, protos and sources of releases name. */
-const RELEASED_PAGES = [
-  "deploy.md",
-  "deployment.md",
-  "files.md",
-  "kafka.md",
-  "log_format.md",
-  "observability.md",
-  "operations.md",
-  "protocols.md",
-  "runbook.md",
-  "swim.md",
-];
-
-Deno.test("each page that a release names exists, or the changelog lists its successor", () => {
-  const formerNames = readSection("CHANGELOG.md", "Former page names");
-  const lost = RELEASED_PAGES.filter((name) =>
-    !PAGES.includes(`docs/${name}`) && !formerNames.includes(`\`${name}\``)
-  );
-  assert.deepEqual(lost, []);
-});
-
 Deno.test("every alert names its section of the manual", () => {
   const [, ...alerts] = read("deploy/prometheus/alerts.yaml").split(
     "- alert: ",

@@ -97,9 +97,9 @@ Deno.test("planTask() plans the same steps of the first two tiers for any fresh 
 
 Deno.test("planTask() runs the regression seeds in the second tier", () => {
   for (const { name, regressionSeeds } of SIMULATORS) {
-    const { args = [] } = listSteps("test:ci").find(({ args }) =>
-      args.includes(`sim:${name}`)
-    ) ?? {};
+    const { args = [] } =
+      listSteps("test:ci").find(({ args }) => args.includes(`sim:${name}`)) ??
+        {};
     const seeds = args.filter((_, n) => /^--(from|also)$/.test(args[n - 1]));
     assert.deepEqual(seeds.map(Number), regressionSeeds);
   }

@@ -343,7 +343,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ print `Queue ` $labels.queue ` of topic ` $labels.log | reReplaceAll ` workers of topic` `` | reReplaceAll `^Queue kafka/` `Share group ` | reReplaceAll `/([1-9][0-9]*)$` ` (partition $1)` }} is at its limit of waiting jobs"
-          description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only at feature level 15, and once a worker has connected. `proglog queues jobs {{ $labels.log }} --queue {{ $labels.queue }}` lists them."
+          description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only once a worker has connected. `proglog queues jobs {{ $labels.log }} --queue {{ $labels.queue }}` lists them."
           runbook: docs/runbook.md#stuck-or-failing-jobs
 
       - alert: ProglogScheduleLate

@@ -271,7 +271,7 @@ tests:
             }
             exp_annotations:
               summary: "Queue mail of topic jobs is at its limit of waiting jobs"
-              description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only at feature level 15, and once a worker has connected. `proglog queues jobs jobs --queue mail` lists them."
+              description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only once a worker has connected. `proglog queues jobs jobs --queue mail` lists them."
               runbook: docs/runbook.md#stuck-or-failing-jobs
       - alertname: ProglogQueueJobsDeleted
         eval_time: 65m
@@ -999,7 +999,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: "Queue mail is at its limit of waiting jobs"
-              description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only at feature level 15, and once a worker has connected. `proglog queues jobs mail --queue workers` lists them."
+              description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only once a worker has connected. `proglog queues jobs mail --queue workers` lists them."
               runbook: docs/runbook.md#stuck-or-failing-jobs
           - exp_labels:
               job: proglog
@@ -1008,5 +1008,5 @@ tests:
               severity: warning
             exp_annotations:
               summary: "Share group packers of topic orders (partition 1) is at its limit of waiting jobs"
-              description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only at feature level 15, and once a worker has connected. `proglog queues jobs orders/1 --queue kafka/packers` lists them."
+              description: "Too many jobs are delayed, failed or blocked by their key, so later jobs wait. They move to disk only once a worker has connected. `proglog queues jobs orders/1 --queue kafka/packers` lists them."
               runbook: docs/runbook.md#stuck-or-failing-jobs

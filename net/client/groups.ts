@@ -264,7 +264,7 @@ const SHIFT_CHECKS = {
 
 /**
  * Manages the consumer groups of Kafka clients. Available as `ProglogClient.groups`.
- * A subject may use the groups that it owns, and all groups with "admin" on "*".
+ * A user may use the groups that it owns or has a grant for, and all groups with "admin" on "*".
  */
 export class Groups {
   readonly #callLeader: LeaderCall;

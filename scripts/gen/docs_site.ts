@@ -163,9 +163,12 @@ ${items.join("\n")}
 </nav>
 <main>
 ${
-    renderBody(text, (href) =>
-      /^(\w+:|#)/.test(href) ? href : toHref(join(dirname(source), href)))
-  }</main>
+  renderBody(
+    text,
+    (href) =>
+      /^(\w+:|#)/.test(href) ? href : toHref(join(dirname(source), href)),
+  )
+}</main>
 </html>
 `;
 }

@@ -616,41 +616,38 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
       "The response lists open transactions, without sequence numbers or the timestamps of records. That suffices to find a hanging transaction.",
   },
 
-  // Requests that Kafka rejects, and that earlier releases of proglog accepted
+  // Requests that only Kafka rejects
   {
     apis: ["ApiVersions"],
     cases: ["invalid software name"],
     fields: { errorCode: [42, 0] },
-    reason:
-      "Any name of the client software is accepted, for compatibility with earlier releases.",
+    reason: "Any name of the client software is accepted. Kafka rejects it.",
   },
   {
     apis: ["CreateTopics"],
     cases: ["segment.bytes=100"],
     fields: { errorCode: [40, 0] },
-    reason:
-      "A segment size below 1 MiB is accepted, for compatibility with earlier releases.",
+    reason: "A segment size below 1 MiB is accepted. Kafka rejects it.",
   },
   {
     apis: ["AlterConfigs"],
     cases: ["null value"],
     fields: { errorCode: [42, 0] },
-    reason:
-      "A setting with a null value is accepted, for compatibility with earlier releases.",
+    reason: "A setting with a null value is accepted. Kafka rejects it.",
   },
   {
     apis: ["Produce"],
     cases: ["baseOffset=5"],
     fields: { errorCode: [87, 0] },
     reason:
-      "A batch with a base offset other than 0 is accepted, for compatibility with earlier releases.",
+      "A batch with a base offset other than 0 is accepted. Kafka rejects it.",
   },
   {
     apis: ["ListOffsets"],
     cases: ["* log, time -(3|4|5|6|7)"],
     fields: { errorCode: [35, 0] },
     reason:
-      "A negative timestamp that the request's version does not define is accepted, for compatibility with earlier releases.",
+      "A negative timestamp that the request's version does not define is accepted. Kafka rejects it.",
   },
   {
     apis: ["ListOffsets"],
@@ -660,27 +657,26 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
       "partitions[0 again]": ["absent", "present"],
     },
     reason:
-      "A request that names a partition twice is accepted, for compatibility with earlier releases.",
+      "A request that names a partition twice is accepted. Kafka rejects it.",
   },
   {
     apis: ["OffsetDelete"],
     cases: ["empty group ID"],
     fields: { errorCode: [24, 0] },
-    reason:
-      "The empty group ID is accepted, for compatibility with earlier releases.",
+    reason: "The empty group ID is accepted. Kafka rejects it.",
   },
   {
     apis: ["InitProducerId"],
     cases: ["transactionalId="],
     fields: { errorCode: [42, 0] },
     reason:
-      "An empty transactional ID, in place of null, is accepted, for compatibility with earlier releases.",
+      "An empty transactional ID, in place of null, is accepted. Kafka rejects it.",
   },
   {
     apis: ["TxnOffsetCommit"],
     cases: ["group not added"],
     fields: { errorCode: [48, 0] },
     reason:
-      "A commit in an open transaction without AddOffsetsToTxn is accepted, for compatibility with earlier releases.",
+      "A commit in an open transaction without AddOffsetsToTxn is accepted. Kafka rejects it.",
   },
 ];

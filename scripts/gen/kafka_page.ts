@@ -42,11 +42,11 @@ ${renderTable([["settings", "reason"], ...listIgnoredSettings()])}
 ## APIs
 
 ${
-    renderTable([
-      ["key", "API", "versions", "response"],
-      ...await listApiRows(),
-    ])
-  }`;
+  renderTable([
+    ["key", "API", "versions", "response"],
+    ...await listApiRows(),
+  ])
+}`;
 }
 
 function formatDifference(row: IntendedDifference): string[] {

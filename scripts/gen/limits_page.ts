@@ -149,7 +149,7 @@ function listKafkaLimits(): Row[] {
     } RE2 instructions after counted repetitions are expanded`,
     row`members of a group | ${KAFKA.MEMBERS_MAX}, with ${
       size(LIMITS.GENERATION_BYTES_MAX)
-    } of subscriptions and assignments. Equal topic lists count once from feature level 14; in a classic group, the lists may take ${
+    } of subscriptions and assignments. Equal topic lists count once; in a classic group, the lists may take ${
       size(KAFKA.CLASSIC_GROUP_BYTES_MAX)
     }`,
     row`size of all groups | ${
@@ -207,7 +207,7 @@ function listKafkaTransactionLimits(): Row[] {
     row`size of a transactional ID | ${LIMITS.TRANSACTIONAL_ID_BYTES_MAX} bytes`,
     row`[idle transactional IDs](kafka_behavior.md#idle-ids) | ${
       size(LIMITS.COMPACT_ID_BYTES_MAX)
-    }, half for one subject; below feature level 11, ${LIMITS.TRANSACTIONAL_ID_COUNT_MAX} IDs, and a new one evicts the oldest`,
+    }, half for one subject`,
     row`transactional IDs in one listing | ${
       readConstant("net/service/**/*.ts", "LISTED_IDS_MAX")
     }; a listing that matches more fails with \`POLICY_VIOLATION\``,
@@ -222,7 +222,7 @@ function listQueueLimits(): Row[] {
     row`lease | ${duration(LIMITS.QUEUE_LEASE_MIN_MS)} to ${
       duration(LIMITS.QUEUE_LEASE_MAX_MS)
     }`,
-    row`delayed, failed or blocked jobs | only the disk; below feature level 15, ${LIMITS.QUEUE_WAITING_JOBS_MAX} for a queue, or ${LIMITS.QUEUE_DEFERRED_JOBS_MAX} delayed ones with no finished job between them`,
+    row`delayed, failed or blocked jobs | only the disk; of those that cannot move to the [store](jobs.md#waiting-jobs), ${LIMITS.QUEUE_WAITING_JOBS_MAX} for a queue, or ${LIMITS.QUEUE_DEFERRED_JOBS_MAX} delayed ones with no finished job between them`,
     row`schedules | ${LIMITS.SCHEDULES_PER_TOPIC_MAX} for a topic, each with an ID of ${LIMITS.SCHEDULE_ID_BYTES_MAX} bytes and a record of ${
       size(LIMITS.SCHEDULE_RECORD_BYTES_MAX)
     }`,

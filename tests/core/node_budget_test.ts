@@ -54,7 +54,7 @@ Deno.test("computePoolLimits() returns the limits in the manual", () => {
 Deno.test("the sizing table covers the Helm chart's memory, and every peak fits its budget", () => {
   const { requests, limits } =
     parse(readFile("deploy/helm/proglog/values.yaml")).resources;
-  const rows = readTable("docs/deployment.md", "Sizing").slice(1);
+  const rows = readTable("docs/reference/nodes.md", "Sizing").slice(1);
   const findBudget = (role: string) =>
     parseMib(rows.find(([budget]) => budget.includes(role))[0]);
   assert.equal(findBudget("request"), parseMib(requests.memory));

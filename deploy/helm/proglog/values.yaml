@@ -180,7 +180,7 @@ podDisruptionBudget:
   enabled: true
 
 # There is no CPU limit, because a throttled leader can lose its leadership.
-# The memory limit is the agent's memory budget; see "Sizing" in docs/deployment.md.
+# The memory limit is the agent's memory budget; see docs/reference/nodes.md#memory.
 resources:
   requests:
     cpu: 500m

@@ -39,8 +39,8 @@ export const DOCUMENTS = {
 /** The lines that the README repeats, by row and metric, with their wording there. */
 const HEADLINES: Readonly<Record<string, string>> = {
   "many: records_per_s": "With 64 writers and syncs, one node appends",
-  "java-produce-1k: megabytes_per_s": "Kafka's ProducerPerformance writes",
-  "write-16: records_per_s": "On 16 partitions, librdkafka writes",
+  "java-produce-1k: megabytes_per_s": "Kafka's Java client writes",
+  "write-100: records_per_s": "On 100 partitions, librdkafka writes",
   "java-produce-1k: peak_memory_in_mb": "The node's memory then peaks at",
 };
 

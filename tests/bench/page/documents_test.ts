@@ -142,7 +142,7 @@ const KAFKA_RESULTS: Results = {
 
 Deno.test("the documents show both configurations of Kafka, and a missed goal", () => {
   assert.deepEqual(formatHeadline(KAFKA_RESULTS).split("\n\n"), [
-    "- Kafka's ProducerPerformance writes 30 MB/s (Kafka: 60 MB/s; syncing Kafka: 10 MB/s).",
+    "- Kafka's Java client writes 30 MB/s (Kafka: 60 MB/s; syncing Kafka: 10 MB/s).",
     "Without syncs, Kafka writes up to 2.0 times as fast.",
   ]);
   assert.match(
@@ -155,7 +155,7 @@ Deno.test("the documents show both configurations of Kafka, and a missed goal", 
 Deno.test("formatSummary() shows the CPU time per GB beside a rate against Kafka", () => {
   assert.equal(
     formatSummary(KAFKA_RESULTS).split("\n").at(-1),
-    "| ConsumerPerformance | 30 MB/s (2.2 s/GB) | **60 MB/s** (0.9 s/GB) |  |",
+    "| reading with the Java client | 30 MB/s (2.2 s/GB) | **60 MB/s** (0.9 s/GB) |  |",
   );
 });
 

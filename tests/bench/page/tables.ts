@@ -70,31 +70,23 @@ const WITHOUT_SYNCS: Sources = {
 /** The tables of docs/performance.md. Each line is also in `SOURCES`. */
 export const SUMMARY: Sources = {
   "One node": [
-    line("1 writer", "one", RATE),
-    line("64 writers", "many", RATE),
-    line("64 combined writers", "combined", RATE),
-    line("p99 to a live reader", "live", "p99_ms"),
-    line("stream of 128 B records", "stream", RATE),
-    line("stream of 1 MiB records", "huge", BYTE_RATE),
-    line("reading 128 B records", "read-small", RATE),
+    line("records from 1 writer", "one", RATE),
+    line("records from 64 writers", "many", RATE),
+    line("records written in batches", "stream", RATE),
+    line("records read", "read-small", RATE),
   ],
   "Three nodes": [
-    line("1 writer", "cloud-one", RATE),
-    line("64 writers", "cloud-many", RATE),
-    line("stream of 1 KiB records", "cloud-stream", BYTE_RATE),
+    line("records from 1 writer", "cloud-one", RATE),
+    line("records from 64 writers", "cloud-many", RATE),
   ],
   "Kafka clients": [
-    line("ProducerPerformance", "java-produce-1k", BYTE_RATE),
-    line("memory for ProducerPerformance", "java-produce-1k", MEMORY),
-    line("ConsumerPerformance", "java-consume-1k", BYTE_RATE),
-    line("EndToEndLatency, mean", "java-latency", "mean_ms"),
-    line("librdkafka writes to 16 partitions", "write-16", RATE),
-    line("p50, 200 producers, 3,000 records/s", "services-busy", "p50_ms"),
-    line("p50 to 20 groups", "groups", "p50_ms"),
-    line("catching up on scattered records", "catch-up", RATE),
-    line("p50 of another topic meanwhile", "beside-replay", "p50_ms"),
+    line("writing with the Java client", "java-produce-1k", BYTE_RATE),
+    line("peak memory while writing", "java-produce-1k", MEMORY),
+    line("reading with the Java client", "java-consume-1k", BYTE_RATE),
+    line("mean time from write to read", "java-latency", "mean_ms"),
+    line("librdkafka writing to 100 partitions", "write-100", RATE),
+    line("reading a backlog of small writes", "catch-up", RATE),
   ],
-  ...WITHOUT_SYNCS,
 };
 
 /** The tables of docs/contributing/measurements.md. */

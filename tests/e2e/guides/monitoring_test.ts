@@ -1,4 +1,4 @@
-/** Runs the commands and the console filter of docs/monitoring.md. */
+/** Runs the commands of docs/monitoring.md, and the example of a console filter. */
 import assert from "node:assert/strict";
 import { createFilter } from "../../../cli/console/ui/row_filter.ts";
 import { Row } from "../../../cli/console/ui/rows.ts";
@@ -27,9 +27,9 @@ Deno.test("docs/monitoring.md: the commands print what the page shows", () =>
     await shell.run("doctor");
   }));
 
-Deno.test("docs/monitoring.md: the example filter selects records", async () => {
+Deno.test("docs/reference/console.md: the example filter selects records", async () => {
   const page = await Deno.readTextFile(
-    new URL("../../../docs/monitoring.md", import.meta.url),
+    new URL("../../../docs/reference/console.md", import.meta.url),
   );
   const [, code] = /`(json\..*?)`/.exec(page)!;
   const filter = createFilter({ search: "", code });

@@ -1,7 +1,7 @@
 // deno-lint-ignore-file no-console
 /**
  * Measures the published rows, and writes docs/performance.md, its chart, the
- * README's figures and docs/contributing/measurements.md:
+ * README's figures and docs/contributing/benchmarks.md:
  * `deno task bench:page [OPTION...] [ROW...]`.
  *
  * Without names, it measures the rows for which the file of `--out` has no valid

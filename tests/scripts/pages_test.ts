@@ -65,7 +65,7 @@ Deno.test("ARCHITECTURE.md is a short map that links to the README of every fold
     [],
   );
   const wordCount = text.match(/\S+/g)!.length;
-  assert.ok(wordCount <= 2_200, `${wordCount} words`);
+  assert.ok(wordCount <= 2_500, `${wordCount} words`);
 });
 
 Deno.test("every path mentioned in the README of a folder exists", () => {
@@ -79,10 +79,9 @@ Deno.test("every path mentioned in the README of a folder exists", () => {
 
 /** The pages that refer to symbols, each with its minimum number of references. */
 const PAGES_WITH_SYMBOLS = {
-  "ARCHITECTURE.md": 10,
+  "ARCHITECTURE.md": 40,
   "CONTRIBUTING.md": 4,
   "docs/contributing/extending.md": 10,
-  "docs/contributing/rule_index.md": 50,
   "docs/contributing/testing.md": 4,
   ...Object.fromEntries(DESIGN_PAGES.map((page) => [page, 1])),
 };

@@ -26,13 +26,13 @@ const RATIO_NOTE =
   "The two systems take turns, and each round gives one ratio. The table shows the median and the range of those ratios. That median is not the quotient of the two results, which can come from different rounds.";
 const CPU_NOTE = "Parentheses give the server's CPU time per GB of values.";
 const FLOOR_NOTE =
-  "The [floor program](benchmarks.md#the-floor) only parses, checksums, writes, syncs and replies. It shows what the runtime and the client allow on this machine.";
+  "The [floor program](#the-floor) only parses, checksums, writes, syncs and replies. It shows what the runtime and the client allow on this machine.";
 const NO_FIGURES = "No figures are published for this version.";
 
 /** The documents that hold figures, each with the function that formats them. */
 export const DOCUMENTS = {
   "docs/performance.md": formatSummary,
-  "docs/contributing/measurements.md": formatPage,
+  "docs/contributing/benchmarks.md": formatPage,
   "README.md": formatHeadline,
 };
 

@@ -89,7 +89,7 @@ export const SUMMARY: Sources = {
   ],
 };
 
-/** The tables of docs/contributing/measurements.md. */
+/** The tables of docs/contributing/benchmarks.md. */
 const SOURCES: Sources = {
   "Loopback": [
     line("1 writer", "one", RATE),

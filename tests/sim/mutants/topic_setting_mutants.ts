@@ -39,7 +39,7 @@ export const TOPIC_SETTING_MUTANTS: readonly Mutant[] = [
     "apply_long_names_below_their_level",
     {
       file: "core/cluster/sections.ts",
-      find: "checkEarlierNameRules(this.logs, command)",
+      find: "use && checkEarlyName(use)",
       replace: "undefined",
     },
   ),

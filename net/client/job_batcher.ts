@@ -10,10 +10,9 @@ import {
 import { ATOMIC_WRITE_PARTS_MAX } from "../../core/limits.ts";
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
 import { methodPath } from "../rpc/protobuf.ts";
-import {
-  selectTransactMethod,
-  TRANSACT_CODEC,
-} from "../rpc/transact_messages.ts";
+import { selectTransactMethod } from "../../core/cluster/atomic_writes/method_name.ts";
+import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
+import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
 import type { TransactNewJob } from "../rpc/types.ts";
 import {
   type CallInput,
@@ -140,7 +139,7 @@ export class JobBatcher {
     };
     const response = await sendIdempotent(
       this.#deps,
-      methodPath(selectTransactMethod(request)),
+      methodPath(Transactions.method[selectTransactMethod(request)]),
       TRANSACT_CODEC.encodeRequest(request),
       startedMs,
     );

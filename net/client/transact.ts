@@ -22,10 +22,9 @@ import {
 } from "../../core/text/arguments.ts";
 import { encodeRecords } from "../../core/log/record/record.ts";
 import { methodPath } from "../rpc/protobuf.ts";
-import {
-  selectTransactMethod,
-  TRANSACT_CODEC,
-} from "../rpc/transact_messages.ts";
+import { selectTransactMethod } from "../../core/cluster/atomic_writes/method_name.ts";
+import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
+import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
 import type {
   TransactAppend,
   TransactNewJob,
@@ -314,7 +313,7 @@ export async function transact(
       {
         sendRepeatable: (...args) => retry(() => deps.sendRepeatable(...args)),
       },
-      methodPath(selectTransactMethod(request)),
+      methodPath(Transactions.method[selectTransactMethod(request)]),
       TRANSACT_CODEC.encodeRequest({ ...request, ...sequencer }),
       startedMs,
     )

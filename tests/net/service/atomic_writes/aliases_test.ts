@@ -1,7 +1,7 @@
 /** Tests the aliases of Transact, and the choice among them. */
 import assert from "node:assert/strict";
 import { Transactions } from "../../../../net/rpc/gen/proglog/v1/transactions_pb.ts";
-import { selectTransactMethod } from "../../../../net/rpc/transact_messages.ts";
+import { selectTransactMethod } from "../../../../core/cluster/atomic_writes/method_name.ts";
 import { COMPACTED } from "../topic_records/topic_fixture.ts";
 import { read, sendJson, withClient } from "./fixture.ts";
 
@@ -53,7 +53,7 @@ Deno.test("selectTransactMethod() returns the name that the previous release req
       appends: [{ expectKeys, newJobs }],
       jobs,
       idempotencyKey,
-    }).localName;
+    });
   for (
     const [fields, name] of [
       [{ jobs: [{ offset: 0 }] }, "transact"],

@@ -25,7 +25,7 @@ export const SETTING_NAMES: ReadonlySet<string> = new Set(
   pack-cache scrub-rate auto-create message-bytes-max record-bytes-max
   s3-credentials s3-encryption s3-kms-key archive-timeout limit disk-free-min
   audit-file trace-percent log-format validity-days host force interval end
-  size in-flight duration records rate deep values wait live label expires
+  size in-flight duration records rate deep values wait live expires
   schema-registry schema-registry-login-file schema-registry-ca-file`
     .split(/\s+/),
 );

@@ -138,14 +138,14 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
         const runOnLeader = (line: string) =>
           workspace.run(["cluster", ...line.split(" "), ...address]);
         const transfer = await runOnLeader(
-          `cluster transfer-leader --to ${stopped}`,
+          `transfer-leader --to ${stopped}`,
         );
         assert.equal(transfer.code, 1);
         assert.match(transfer.stderr, /: it is down/);
         for (const line of [
-          "cluster drain --dry-run",
-          "cluster drain",
-          "cluster drain --force",
+          "drain --dry-run",
+          "drain",
+          "drain --force",
         ]) {
           const { code, stderr } = await runOnLeader(line);
           assert.equal(code, 1, line);

@@ -21,7 +21,7 @@ Deno.test("a command with --otlp-endpoint is the root span of the agent's spans"
   const spans: ReceivedSpan[] = [];
   const collector = startCollector(spans);
   const endpoint = `http://127.0.0.1:${collector.addr.port}`;
-  const name = "proglog.v1.Logs/Create";
+  const name = "proglog.v1.Topics/Create";
   const find = (name: string) => spans.filter((span) => span.name === name);
   try {
     initSecurityFiles({ directory });

@@ -71,7 +71,7 @@ Deno.test("proglog config context manages the contexts that other commands use",
 
   await t.step("remove deletes a context that is not in use", async () => {
     await context("use --none");
-    await context("cluster remove dev");
+    await context("remove dev");
     assert.doesNotMatch(read(), /dev/);
   });
 });

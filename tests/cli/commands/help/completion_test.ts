@@ -24,7 +24,7 @@ async function complete(...words: string[]): Promise<string[]> {
 Deno.test("completionScript() completes commands, subcommands and options in bash", async () => {
   assert.ok((await complete("proglog", "")).includes("certs"));
   assert.deepEqual(await complete("proglog", "cer"), ["certs"]);
-  assert.deepEqual(await complete("proglog", "certs", "i"), ["init"]);
+  assert.deepEqual(await complete("proglog", "certs", "i"), ["init", "issue"]);
   assert.deepEqual(await complete("proglog", "certs", "init", "--fo"), [
     "--force",
   ]);

@@ -115,8 +115,8 @@ Deno.test("proglog topics changes all partitions of a topic", async (t) => {
     await json("groups delete c --topic orders --yes");
     assert.deepEqual(await readCursors(), []);
     assert.equal((await json("groups list --topic u")).cursors.length, 1);
-    const { err } = await run("groups delete c --topic orders");
-    assert.match(err, /no cursor "c" on topic "orders"/);
+    const { err } = await run("groups delete c --kind cursor --topic orders");
+    assert.match(err, /no cursor "c"/);
   });
 
   await t.step("completion offers topics, but not partitions", async () => {

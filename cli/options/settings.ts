@@ -139,9 +139,14 @@ export function getLoadedConfig(
  */
 export function configurableOptions(command: AnyCommand): Option[] {
   return command.options.filter((option) =>
-    !NON_CONFIGURABLE_OPTIONS.includes(option.name()) &&
-    !isCommandLineOnly(option) && isActiveOption(command, option)
+    isConfigurable(option) && isActiveOption(command, option)
   );
+}
+
+/** Reports whether an option can be configured in some mode of its command. */
+function isConfigurable(option: Option): boolean {
+  return !NON_CONFIGURABLE_OPTIONS.includes(option.name()) &&
+    !isCommandLineOnly(option);
 }
 
 /**
@@ -412,7 +417,7 @@ export function validateConfigFile(
 /** Returns the configurable options of a command and its subcommands. */
 export function collectOptions(command: AnyCommand): Option[] {
   return [
-    ...configurableOptions(command),
+    ...command.options.filter(isConfigurable),
     ...command.commands.flatMap(collectOptions),
   ];
 }

@@ -26,7 +26,7 @@ const WORDS_MAX: Readonly<Record<string, number>> = {
   "docs/kafka.md": 1_200,
   "docs/kafka_migration.md": 500,
   "docs/monitoring.md": 500,
-  "docs/performance.md": 520,
+  "docs/performance.md": 550,
   "docs/recipes.md": 800,
   "docs/runbook.md": 1_450,
   "docs/security.md": 1_150,

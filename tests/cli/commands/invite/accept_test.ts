@@ -272,5 +272,5 @@ Deno.test("invite accept adds contexts without replacing another user's or clust
     await site.accept(other.client(), "--name", "test"),
     /^0 .*--context test/s,
   );
-  assert.match(await site.run("config context list"), /shop \*/);
+  assert.match(await site.run("config", "context", "list"), /shop \*/);
 });

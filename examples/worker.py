@@ -8,7 +8,7 @@ created there. The worker authenticates with $PROGLOG_AUTH_TOKEN if it is set, a
 otherwise with the client certificate beside ca.pem.
 
 Copy this file and replace handle(). SIGTERM stops the worker after its current job.
-It needs agents of version 0.8.0 or later, and a topic with one partition.
+It needs a topic with one partition.
 """
 
 import base64
@@ -132,7 +132,7 @@ def open_queue(client):
 def work(client):
     """Opens the queue, and runs one job at a time."""
     if open_queue(client) != 1:
-        raise PermanentError("it needs version 0.8.0 or later, and a topic with one partition")
+        raise PermanentError("it needs a topic with one partition")
     take = {"options": QUEUE, "worker": WORKER, "waitMs": POLL_MS, "leaseMs": LEASE_MS}
     checked_at = time.monotonic()
     while not stopping.is_set():

@@ -268,7 +268,7 @@ groups:
       # kafka/billing. The summaries render them like core/text/vocabulary.ts.
       #
       # The two rules above cover the cursors of consumer groups, one for each
-      # partition. Agents before 0.6.0 have no metrics of groups.
+      # partition.
       - alert: ProglogConsumerLosesRecords
         expr: |
           proglog_consumer_time_to_loss_seconds < 3600

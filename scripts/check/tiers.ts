@@ -85,7 +85,6 @@ const SLOW_PROCESS_TESTS: readonly string[] = [
   "tests/{combinations/combinations,loops/table}_test.ts",
   "tests/interop/differential/differential_test.ts",
   "tests/e2e/{command_line,ledger_recovery,runbook_{recovery,routine},work_queue}_test.ts",
-  // It starts well after the tutorial, so that `deno pack` finds its type check cached.
   "tests/interop/npm_package_test.ts",
 ];
 
@@ -198,8 +197,8 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   // Fixed seeds that reach every common event, or that clone disks. The first tier
   // runs the same simulators with fewer seeds.
   { tier: "soak", pattern: "tests/sim/{node,replica}/*_simulation_test.ts" },
-  // Builds the bundle and the npm packages.
-  { tier: "ci", pattern: "tests/scripts/{bundle,pack}_test.ts" },
+  // Builds the bundle.
+  { tier: "ci", pattern: "tests/scripts/bundle_test.ts" },
   // Checks that a hostile client or server cannot bypass security.
   {
     tier: "ci",

@@ -8,7 +8,7 @@
  */
 import { existsSync, lstatSync, realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { writeClient } from "./pack.ts";
+import { writeClient } from "./pack_client.ts";
 import { getRuntimePath, writeProgram } from "./pack_program.ts";
 
 const ROOT = realpathSync(join(import.meta.dirname ?? ".", "..", ".."));

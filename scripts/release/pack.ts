@@ -1,17 +1,14 @@
 /**
  * Builds the npm packages in dist: proglog.tgz with the program (see
  * pack_program.ts), and proglog-client.tgz with the client and the embeddable
- * libraries. The latter is the output of `deno pack` with additional metadata,
- * and runs on any runtime with `node:` modules.
+ * libraries (see pack_client.ts).
  */
-import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
-import { describeRepository, packProgram } from "./pack_program.ts";
-import { runProgram } from "../tools/run_program.ts";
-import { createTarball, extractTarball } from "./tarball.ts";
+import { writeClient } from "./pack_client.ts";
+import { packProgram } from "./pack_program.ts";
+import { createTarball } from "./tarball.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
-const NODE_VERSION_MIN = "26";
 
 /** Writes the client package to the tarball `target`. `repository` is the URL of its source. */
 export async function packClient(
@@ -28,51 +25,6 @@ export async function packClient(
   } finally {
     await Deno.remove(tempDirectory, { recursive: true });
   }
-}
-
-/** Writes the files of the client package into `directory`. */
-export async function writeClient(
-  directory: string,
-  repository?: string,
-): Promise<void> {
-  await Deno.mkdir(directory, { recursive: true });
-  const archive = join(directory, "deno_pack.tgz");
-  const options = ["--quiet", "--allow-dirty", "--no-source-maps"];
-  await runProgram(
-    Deno.execPath(),
-    ["pack", ...options, "--output", archive],
-    ROOT,
-  );
-  await extractTarball(archive, { into: directory, strip: 1 });
-  await Deno.remove(archive);
-  if (!existsSync(join(directory, "net/client/mod.d.ts"))) {
-    throw new Error(
-      "The package has no types: run `deno pack --allow-dirty` to see why",
-    );
-  }
-  await addPackageMetadata(join(directory, "package.json"), repository);
-  await Deno.rename(
-    join(directory, "net/client/README.md"),
-    join(directory, "README.md"),
-  );
-}
-
-async function addPackageMetadata(
-  path: string,
-  repository: string | undefined,
-): Promise<void> {
-  const manifest = JSON.parse(await Deno.readTextFile(path));
-  const fullManifest = {
-    ...manifest,
-    description:
-      "Client for proglog, a distributed commit log, with embeddable libraries: " +
-      "log engine, Raft, and gossip that is compatible with memberlist",
-    keywords: ["commit-log", "grpc", "memberlist", "raft", "serf", "streams"],
-    engines: { node: `>=${NODE_VERSION_MIN}` },
-    sideEffects: false,
-    ...describeRepository(repository),
-  };
-  await Deno.writeTextFile(path, JSON.stringify(fullManifest, undefined, 2));
 }
 
 async function main(): Promise<void> {

@@ -8,7 +8,7 @@ import { BENCHMARKS, selectBenchmark } from "./benchmarks.ts";
 
 if (Deno.args.includes("--list")) {
   for (const { name, summary } of BENCHMARKS) {
-    console.log(`${name.padEnd(14)}${summary}`);
+    console.log(`${name.padEnd(19)}${summary}`);
   }
 } else {
   const { benchmark: { file, flags = [] }, args } = selectBenchmark(Deno.args);

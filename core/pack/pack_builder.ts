@@ -1,6 +1,9 @@
 /**
  * Assembles one pack in memory from runs that are sorted by log and offset, and
  * derives its extents. pack_format.ts defines the layout.
+ *
+ * Blocks are compressed even while packing throttles appends: an uncompressed pack takes
+ * as long to store and check, and JSON takes seven times the space.
  */
 import { assert } from "../assert.ts";
 import { allocateWindow } from "../bytes/bytes.ts";

@@ -2,6 +2,9 @@
  * Describes the nodes of the cluster as Kafka brokers. The Raft configuration
  * says which nodes there are, and gossip carries their Kafka addresses. A node that
  * is cut off from the leader describes nothing, so that clients ask another node.
+ *
+ * A broker ID is the low 24 bits of the CRC-32 of the node ID, which is stable without
+ * replicated state. librdkafka misreads the cluster ID before a larger ID.
  */
 import {
   findListenerAddress,

@@ -1,4 +1,8 @@
-/** Identifies the page cache that holds the unsynced writes of a file, on Linux. */
+/**
+ * Identifies the page cache that holds the unsynced writes of a file, on Linux.
+ *
+ * A forced detach without a reboot is detected only on ext4 and XFS.
+ */
 import * as fs from "node:fs";
 import { basename } from "node:path";
 

@@ -1,6 +1,9 @@
 /**
  * The system's ways to let the event loop process I/O. They are separate from
  * clock.ts, which must also load in browsers.
+ *
+ * `DENO_TOKIO_EVENT_INTERVAL` would make Deno poll more often, but a compiled executable
+ * cannot set it.
  */
 import { clearImmediate, setImmediate } from "node:timers";
 

@@ -2,6 +2,9 @@
  * Limits the memory that all connections of a server hold for one purpose:
  * unfinished requests or unread responses. Above the limit, the connection that
  * holds the most must free memory, so one client cannot starve the others.
+ *
+ * Smaller flow-control windows would also bound the memory, but reduce throughput on
+ * links with a high latency.
  */
 
 /**

@@ -1,6 +1,9 @@
 /**
  * `proglog certs`: creates, shows and renews the certificates and other
  * security files of a cluster. This file only handles arguments and output.
+ *
+ * `renew` only warns if it cannot reach the cluster, because expired certificates may be
+ * the cause of the outage.
  */
 import { X509Certificate } from "node:crypto";
 import { writeAtomically } from "../../../net/os/files.ts";

@@ -7,6 +7,9 @@
  * identical on every replica. A producer is evicted after a week of inactivity
  * as measured by those timestamps, or earlier if there are too many. Its epoch
  * then remains as a fence. Too many requests shorten histories, and evict nobody.
+ *
+ * The first request of an epoch fences the earlier epochs. A separate call to start an
+ * epoch would cost every producer an entry.
  */
 import {
   PRODUCER_AGE_MAX_MS,

@@ -11,6 +11,9 @@
  *
  * A head with 0 parts represents a job whose record was already deleted. A head
  * has no `proglog-dead-log` header.
+ *
+ * A letter holds a copy of the job, because retention could delete a record to which it
+ * only referred.
  */
 import { concatBytes, encodeShortText } from "../../bytes/bytes.ts";
 import { DEAD_HEADERS } from "./job_headers.ts";

@@ -1,6 +1,13 @@
 /**
  * Encodes the import marker: the metadata of an entry whose records were imported
- * from another system. docs/contributing/formats.md has the layout. Invariants:
+ * from another system. The layout is permanent:
+ *
+ *    0  4  magic: zero, "pli"
+ *    4  1  1 if the entry is a placeholder, else 0
+ *    5  8  number of offsets skipped before the base offset
+ *   13  8  original time, or 0
+ *
+ * Invariants:
  *
  * 1. The entry's header has the leader's clock. Everything that relates entries to
  *    each other, such as time indexes, restore points and expiry, uses only the header.

@@ -12,6 +12,9 @@
  * 4. A pack that loses an extent is replaced entirely, so that the removed
  *    records do not remain in a pack that other logs keep alive.
  * 5. A lost range stays lost, and supersedes nothing.
+ *
+ * Records with an empty key are never compacted: key tables omit them, and the check of a
+ * manifest rejects their removal.
  */
 import type { LogId } from "../../ids.ts";
 import { RecordCursor } from "../../log/record/record_walk.ts";

@@ -9,6 +9,9 @@
  *
  * If the keys do not fit into memory, they are partitioned into a spill file.
  * Without space for that file, the packs are read again for each range of hashes.
+ *
+ * The manifest states which tombstones have expired. A node that checked their age with
+ * its own clock and later settings could reject a manifest forever.
  */
 import { assert } from "../../assert.ts";
 import { ProglogError } from "../../errors.ts";

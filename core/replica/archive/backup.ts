@@ -12,6 +12,9 @@
  * 4. An entry is uploaded only after the claim has advanced past it, and so after
  *    it is durable on a majority of the voters.
  * 5. No chain crosses the floor of the claim.
+ *
+ * A segment waits only briefly for its upload, because a slow archive must not fill the
+ * disk with deleted records.
  */
 import { Catalog, isInFuture } from "../../archive/catalog.ts";
 import { writeManifest } from "../../archive/manifests.ts";

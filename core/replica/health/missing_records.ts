@@ -8,6 +8,9 @@
  * applied the entries that deleted or moved the records. On a node whose data
  * directory lacks segments that the leader never released, it persists until the
  * node has installed packs that hold the records.
+ *
+ * The node does not reset its log instead, which would discard entries that it has
+ * acknowledged.
  */
 import type { Logs } from "../../cluster/logs/logs.ts";
 import type { Sections } from "../../cluster/sections.ts";

@@ -1,6 +1,9 @@
 /**
  * Maintains the bases of Durable Streams on the leader, so that a trim does not make a
  * stream forget its producers (core/cluster/streams/producers.ts).
+ *
+ * The bases are in the replicated state, because a later trim would delay erasure, and
+ * readers would see an extra record.
  */
 import { STREAM_TYPE_LABEL } from "../../cluster/topics/compaction_rules.ts";
 import type { Sections } from "../../cluster/sections.ts";

@@ -2,7 +2,7 @@
  * One HTTP/2 connection of either role, without I/O. It applies the stream rules of RFC
  * 9113 (sections 5.1, 6 and 8.1) to the frames that `FrameReader` parses and turns them
  * into events. Sending is delegated to `FrameWriter`. The public methods are documented
- * on `Http2Connection`, and the limits in docs/contributing/protocols.md.
+ * on `Http2Connection`, and the limits in limits.ts.
  */
 import { assert } from "../../../core/assert.ts";
 import {

@@ -1,6 +1,6 @@
 /**
  * The limits of an HTTP/2 connection, and the guard that enforces its rate
- * limits. docs/contributing/protocols.md lists what happens at each limit.
+ * limits. docs/contributing/protocols.md summarizes what happens at a limit.
  */
 import {
   type ConnectionError,

@@ -5,6 +5,9 @@
  *
  * A request that exceeds a quota or lacks memory is delayed, never rejected: the
  * connection stops reading until the request can be admitted.
+ *
+ * Only consecutive Produce requests run concurrently. They share a sync, and every other
+ * request sees the effects of earlier ones.
  */
 import { releaseBytes } from "../../../core/bytes/releasable_bytes.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";

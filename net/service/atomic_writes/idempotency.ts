@@ -2,6 +2,9 @@
  * Derives the two identities of a transaction: that of a producer's request, which
  * makes retries safe, and the idempotency key that the application has chosen. Both
  * are stored, so the way in which they are computed is permanent.
+ *
+ * A key ignores the subject and the records, because a second server may have another
+ * subject, and a restarted script another timestamp.
  */
 import { createHash } from "node:crypto";
 import { crc32 } from "../../../core/bytes/crc32.ts";

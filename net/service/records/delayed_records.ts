@@ -1,6 +1,9 @@
 /**
  * The rules for the due times of appended records. They apply to the native protocols
  * only. For a Kafka producer, a header has no meaning unless a queue gives it one.
+ *
+ * A native append refuses an unreadable due time, because the job must neither run early
+ * nor wait forever. Any other job with such a header becomes dead.
  */
 import { bindsTopic } from "../../../core/cluster/queues/queues.ts";
 import { findQueueLimits } from "../../../core/cluster/queues/queue_limits.ts";

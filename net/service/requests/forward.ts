@@ -5,6 +5,9 @@
  * next leader until its deadline. If a retry could apply it twice, it fails
  * with an unknown outcome instead (core/outcomes.ts). The leader runs a stamped
  * write in its client's order (write_fences.ts).
+ *
+ * Unary calls do not share a stream, because its status would end all of them, and a
+ * deadline applies to one call.
  */
 import {
   isProglogError,

@@ -1,4 +1,9 @@
-/** Checks the files of a release against SHA256SUMS, and signs that file with minisign. */
+/**
+ * Checks the files of a release against SHA256SUMS, and signs that file with minisign.
+ *
+ * The signature is minisign's, because a user or a test can verify it offline with one
+ * small program.
+ */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { VERSION } from "../../../net/version.ts";

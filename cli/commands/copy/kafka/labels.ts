@@ -1,6 +1,8 @@
 /**
  * The labels in which a copy from Kafka keeps its state on each log of the target: its own
  * label, and the pause, which is "unchecked" from before a run's first append until its verdict.
+ *
+ * Any machine can therefore resume a copy.
  */
 import {
   formatKafkaCopyLabel,

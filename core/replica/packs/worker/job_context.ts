@@ -2,6 +2,9 @@
  * Gives a job in the pack worker the readers, the writer and the log state that
  * core/pack expects, and implements them with requests to the host. A busy host
  * responds late, so requests are pipelined.
+ *
+ * Packs keep Kafka batches of 8 KiB or more, because decoding and recompressing dominate
+ * the cost of packing and of a replay. Smaller batches compress poorly.
  */
 import type { Clock, Disk } from "../../../env.ts";
 import type { LogId } from "../../../ids.ts";

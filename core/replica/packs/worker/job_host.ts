@@ -1,6 +1,9 @@
 /**
  * Serves the requests of one job of the pack worker, on the replica's thread. It
  * performs the job's I/O, supplies the state of the logs, and collects the output.
+ *
+ * Damage, the disk reserve and the archive's credentials thus have one owner, and a
+ * worker that exits loses nothing.
  */
 import { assert } from "../../../assert.ts";
 import { releaseBytes } from "../../../bytes/releasable_bytes.ts";

@@ -1,6 +1,9 @@
 /**
  * The authorizer: it decides requests from a node's policy file and the replicated
  * grants, as docs/reference/access.md defines. ownership.ts adds the rules for owners.
+ *
+ * Grants to everyone do not apply to the anonymous subject, so that a new listener opens
+ * nothing by itself.
  */
 import {
   type AccessPolicy,

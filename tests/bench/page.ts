@@ -18,7 +18,7 @@ import { drawChart } from "./page/chart.ts";
 import {
   CHART,
   DOCUMENTS,
-  formatPage,
+  formatReport,
   PUBLISHED_RESULTS,
   replaceFigures,
 } from "./page/documents.ts";
@@ -59,7 +59,7 @@ if (Deno.args.length === 2 && Deno.args[0] === "--from") {
 }
 
 function print(results: Results): void {
-  console.log(`\n${formatPage(selectPublished(results))}`);
+  console.log(`\n${formatReport(selectPublished(results))}`);
   if (results.baseline !== undefined) {
     console.log(`\n${formatBaseline(results)}`);
   }

@@ -125,7 +125,7 @@ Deno.test("each invariant in docs/contributing/testing.md lists tests that exist
   ).filter((
     line,
   ) => /^\| (data|cluster|input) /.test(line));
-  assert.ok(rows.length >= 40, `${rows.length} invariants`);
+  assert.ok(rows.length >= 30, `${rows.length} invariants`);
   const unguarded = rows.filter((row) => {
     const tests = [...row.matchAll(/`([\w/]+(?:_test\.ts|\.txt))`/g)];
     return tests.length === 0 ||

@@ -11,6 +11,7 @@ import {
 import {
   advantage,
   type Line,
+  omitSummary,
   selectTables,
   SUMMARY,
   type Table,
@@ -32,7 +33,7 @@ const NO_FIGURES = "No figures are published for this version.";
 /** The documents that hold figures, each with the function that formats them. */
 export const DOCUMENTS = {
   "docs/performance.md": formatSummary,
-  "docs/contributing/benchmarks.md": formatPage,
+  "docs/contributing/benchmarks.md": formatDetails,
   "README.md": formatHeadline,
 };
 
@@ -73,8 +74,24 @@ export function formatSummary(results: Results): string {
   ].join("\n\n");
 }
 
-/** Formats all tables and the goals. */
-export function formatPage(results: Results): string {
+/** Formats the figures that the performance page omits. */
+export function formatDetails(results: Results): string {
+  const all = selectTables(results);
+  const tables = omitSummary(all);
+  if (tables.length === 0) return NO_FIGURES;
+  return [
+    describeRun(results, tables),
+    ...[...tables.map(formatTable), ...formatFloors(all)].map(nestHeading),
+  ].join("\n\n");
+}
+
+/** Makes a second-level heading at the start of a block a third-level one. */
+function nestHeading(block: string): string {
+  return block.replace(/^## /, "### ");
+}
+
+/** Formats all tables and the goals, for the terminal. */
+export function formatReport(results: Results): string {
   const tables = selectTables(results);
   if (tables.length === 0) return NO_FIGURES;
   const goals = formatGoals(results);
@@ -115,14 +132,13 @@ function formatFloors(tables: readonly Table[]): string[] {
       floor === undefined || ours.unit === "MB" ? [] : [[
         title,
         label,
-        formatMeasurement(ours),
         floor.caveat ?? formatMeasurement(floor),
         formatRatio(ours, floor),
       ]]
     )
   );
   if (rows.length === 0) return [];
-  const header = ["table", "work", "proglog", "floor", "ratio (range)"];
+  const header = ["table", "work", "floor", "proglog's ratio (range)"];
   const table = renderTable([header, ...rows]).trimEnd();
   return ["## Distance from the floor", FLOOR_NOTE, table];
 }

@@ -7,8 +7,9 @@ import { drawChart } from "./chart.ts";
 import {
   CHART,
   DOCUMENTS,
+  formatDetails,
   formatHeadline,
-  formatPage,
+  formatReport,
   formatSummary,
   PUBLISHED_RESULTS,
   replaceFigures,
@@ -78,11 +79,19 @@ Deno.test("every rate in the README is also on the performance page", () => {
   assert.deepEqual(rates.filter((rate) => !page.includes(rate)), []);
 });
 
-Deno.test("formatPage() shows medians and marks the best rate and the best time", () => {
-  assert.deepEqual(formatPage(RESULTS).split("\n").slice(-2), [
+Deno.test("formatReport() shows medians and marks the best rate and the best time", () => {
+  assert.deepEqual(formatReport(RESULTS).split("\n").slice(-2), [
     "| 64 writers | 30,000/s | 6,000/s | **50,000/s** |",
     "| p50 to a live reader | 2 ms | **1 ms** | 3 ms |",
   ]);
+});
+
+Deno.test("formatDetails() omits the goals and the lines of the performance page", () => {
+  assert.match(formatSummary(RESULTS), /30,000\/s/);
+  const details = formatDetails(RESULTS);
+  assert.match(details, /p50 to a live reader/);
+  assert.doesNotMatch(details, /30,000\/s/);
+  assert.doesNotMatch(formatDetails(KAFKA_RESULTS), /at least 0\.8/);
 });
 
 Deno.test("formatHeadline() repeats the page's figures and gives a peer's lead", () => {
@@ -146,7 +155,7 @@ Deno.test("the documents show both configurations of Kafka, and a missed goal", 
     "Without syncs, Kafka writes up to 2.0 times as fast.",
   ]);
   assert.match(
-    formatPage(KAFKA_RESULTS),
+    formatReport(KAFKA_RESULTS),
     /\| 0\.50 .* at least 0\.8 \| NO \|$/,
   );
   assert.ok(!listMissingRows(KAFKA_RESULTS).includes("java-produce-1k"));
@@ -166,7 +175,7 @@ Deno.test("the documents show no figure or ratio of a peer that was warming up",
       : figure
   );
   const results = { ...KAFKA_RESULTS, figures };
-  const page = formatPage(results);
+  const page = formatReport(results);
   assert.match(page, /still warming up \| at least 0\.8 \| unknown \|$/);
   const all = page + formatHeadline(results) + drawChart(selectTables(results));
   assert.doesNotMatch(all, /60 MB|0\.9 s|0\.50|2\.0(×| times)|\*\*/);
@@ -180,7 +189,7 @@ Deno.test("the documents show no figure or ratio of a peer from saturated cores"
     "NATS": [300],
   }).map((figure): Measurement => ({ ...figure, caveat: "cores saturated" }));
   const results = { ...RESULTS, figures };
-  const page = formatPage(results);
+  const page = formatReport(results);
   assert.match(page, /\| 64 writers \| 900\/s \| cores saturated \|/);
   assert.match(page, /cores saturated \| at least 1\.5 \| unknown \|$/);
   assert.doesNotMatch(
@@ -191,14 +200,14 @@ Deno.test("the documents show no figure or ratio of a peer from saturated cores"
   assert.ok(!listMissingRows(results).includes("cloud-many"));
 });
 
-Deno.test("only the measurements show the floor, which is no peer", () => {
+Deno.test("the performance page omits the floor, which is no peer", () => {
   const figures = measure("one: records_per_s", "/s", {
     proglog: [80],
     floor: [100],
   });
   const results = { ...RESULTS, figures };
-  const page = formatPage(results);
-  assert.match(page, /\| 1 writer \| 80\/s \| 100\/s \| 0\.80 /);
+  const page = formatReport(results);
+  assert.match(page, /\| 1 writer \| 100\/s \| 0\.80 /);
   assert.match(page, /against the floor .* at least 0\.75 \| yes \|$/);
   assert.doesNotMatch(formatSummary(results), /floor|100\/s/);
 });

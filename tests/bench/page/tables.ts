@@ -89,7 +89,7 @@ export const SUMMARY: Sources = {
   ],
 };
 
-/** The tables of docs/contributing/benchmarks.md. */
+/** All tables. docs/contributing/benchmarks.md has the lines that `SUMMARY` lacks. */
 const SOURCES: Sources = {
   "Loopback": [
     line("1 writer", "one", RATE),
@@ -112,7 +112,7 @@ const SOURCES: Sources = {
   "Cloud conditions": [
     line("1 writer", "cloud-one", RATE),
     line("64 writers", "cloud-many", RATE),
-    line("the same over HTTP", "cloud-many", RATE, HTTP),
+    line("64 writers over HTTP", "cloud-many", RATE, HTTP),
     line("stream of 1 KiB records", "cloud-stream", BYTE_RATE),
     line("1 writer on a slow volume", "volume", RATE),
     line("p99 of writes, data on a slow volume", "cold", "p99_ms"),
@@ -257,6 +257,21 @@ export function selectTables(results: Results, tables = SOURCES): Table[] {
         });
     }),
   })).filter(({ lines }) => lines.length > 0);
+}
+
+/** Returns the tables without the lines of the performance page. */
+export function omitSummary(tables: readonly Table[]): Table[] {
+  const summary = Object.values(SUMMARY).flat();
+  const isInSummary = (line: LineSource): boolean =>
+    summary.some(({ row, metric, variant }) =>
+      row === line.row && metric === line.metric && variant === line.variant
+    );
+  return tables
+    .map(({ title, lines }) => ({
+      title,
+      lines: lines.filter((line) => !isInSummary(line)),
+    }))
+    .filter(({ lines }) => lines.length > 0);
 }
 
 /** Returns the CPU time per GB of the systems of a row, if Kafka is one of them. */

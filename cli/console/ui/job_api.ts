@@ -1,5 +1,5 @@
 /** API calls that list, retry and discard the jobs of a work queue. */
-import { call, callChange, isDenied } from "./api.ts";
+import { call, callChange, CallError, isDenied } from "./api.ts";
 import type { Job, JobChanges, LogInfo, Queue, Schedule } from "./messages.ts";
 import type { Tab } from "./queue_list.ts";
 

@@ -137,10 +137,11 @@ function decodeBatch(
       remainingBytes: ENTRY_BYTES_MAX,
     },
   );
-  const { records } = transcodeRecords({ batch, body }, {
-    recordBytesMax: Infinity,
-    keepsTimestamps: !hasLogAppendTime(batch),
-  }, target);
+  const { records } = transcodeRecords(
+    { batch, body },
+    { recordBytesMax: Infinity, keepsTimestamps: !hasLogAppendTime(batch) },
+    target,
+  );
   releaseDecompressed(codec, body);
   const decodedBytes = getDecodedBytes(stored);
   if (records.length === decodedBytes) return records;

@@ -153,14 +153,17 @@ export function splitRun(run: Run, bytes: number): [Run, Run | undefined] {
   } while (position < bytes);
   if (count === run.count) return [run, undefined];
   const baseOffset = run.baseOffset + count;
-  return [{ ...run, count, records: records.subarray(0, position) }, {
-    ...run,
-    fromOffset: baseOffset,
-    baseOffset,
-    count: run.count - count,
-    overheadBytes: 0,
-    records: records.subarray(position),
-  }];
+  return [
+    { ...run, count, records: records.subarray(0, position) },
+    {
+      ...run,
+      fromOffset: baseOffset,
+      baseOffset,
+      count: run.count - count,
+      overheadBytes: 0,
+      records: records.subarray(position),
+    },
+  ];
 }
 
 /**

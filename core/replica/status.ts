@@ -42,10 +42,10 @@ export function getReplicaStatus(
     followers: peers.map((peer) => ({
       ...peer,
       silentMs: peer.silentMs + idleMs,
-      ...estimateLag({ log, pendingEntries }, {
-        matchIndex: peer.presumedIndex,
-        nowMs,
-      }),
+      ...estimateLag(
+        { log, pendingEntries },
+        { matchIndex: peer.presumedIndex, nowMs },
+      ),
       blockedBy: missing.mayExist && peer.state === "snapshot"
         ? "a snapshot, because the leader lacks live records"
         : describeBlockingDamage(log, peer),

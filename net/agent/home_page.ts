@@ -31,10 +31,10 @@ export function routeHomePage(
     handle: (_, response) => {
       sendResponse(response, {
         status: 200,
-        headers: [["content-type", `${page.type}; charset=utf-8`], [
-          "vary",
-          "accept",
-        ]],
+        headers: [
+          ["content-type", `${page.type}; charset=utf-8`],
+          ["vary", "accept"],
+        ],
         body: new TextEncoder().encode(page.body),
       });
       return Promise.resolve();

@@ -239,10 +239,13 @@ function findTlsFiles(
   const name = getSingleValue(settings("as"));
   const [certFile, keyFile, caFile] = TLS_FILE_SETTINGS.map((key) =>
     // With a token, the client does not read the certificate or the key.
-    getSingleValue(settings(key), (path) =>
-      needs === "ca" && key !== "tls-ca-file"
-        ? undefined
-        : checkLiteral(path, "path", env))
+    getSingleValue(
+      settings(key),
+      (path) =>
+        needs === "ca" && key !== "tls-ca-file"
+          ? undefined
+          : checkLiteral(path, "path", env),
+    )
   );
   const hasExplicitPath = (certFile ?? keyFile ?? caFile) !== undefined;
   const agentFiles = hasExplicitPath

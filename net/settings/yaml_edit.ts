@@ -126,11 +126,14 @@ function removePair(source: string, map: YAMLMap, pair: Pair): Splice[] {
   }
   // JSON does not allow a trailing comma.
   const previousEnd = findEnd(source, previous);
-  return [{
-    start: previousEnd,
-    end: skip(source, previousEnd, /\s*,(\s*(?![\s#]))?/y),
-    text: "",
-  }, { start, end, text: "" }];
+  return [
+    {
+      start: previousEnd,
+      end: skip(source, previousEnd, /\s*,(\s*(?![\s#]))?/y),
+      text: "",
+    },
+    { start, end, text: "" },
+  ];
 }
 
 function insert(position: number, text: string): Splice {

@@ -66,18 +66,21 @@ export function createLogger(options: LoggerOptions): RootLogger {
   const write = options.write ?? tryWriteStderr;
   const wallMs = options.wallMs ?? Date.now;
   const isText = options.format === "text";
-  const root = pino({
-    // PinoLogger filters by level itself, because it also keeps recent lines.
-    level: "debug",
-    base: null,
-    messageKey: "message",
-    timestamp: () => `,"time":"${new Date(wallMs()).toISOString()}"`,
-    formatters: {
-      level: (label) => ({ level: label }),
-      log: renameReservedFields,
+  const root = pino(
+    {
+      // PinoLogger filters by level itself, because it also keeps recent lines.
+      level: "debug",
+      base: null,
+      messageKey: "message",
+      timestamp: () => `,"time":"${new Date(wallMs()).toISOString()}"`,
+      formatters: {
+        level: (label) => ({ level: label }),
+        log: renameReservedFields,
+      },
+      serializers: { error: (error) => toErrorFields(error) },
     },
-    serializers: { error: (error) => toErrorFields(error) },
-  }, { write: isText ? (line) => write(formatTextLine(line)) : write });
+    { write: isText ? (line) => write(formatTextLine(line)) : write },
+  );
   const monotonicMs = options.monotonicMs ?? options.wallMs ??
     (() => performance.now());
   const recent = new RecentLineBuffer({ wallMs, monotonicMs });

@@ -58,19 +58,19 @@ const INVALID_CERTIFICATES: Record<string, (target: Target) => TlsMaterial> = {
     sign({ use: { kind: "leaf", server: false, client: false } }),
   "signed by a client's key": ({ sign, certificates }) => {
     const { cert, key } = certificates.nobody;
-    const issued = sign({}, {
-      certificatePem: String(cert),
-      keyPem: String(key),
-    });
+    const issued = sign(
+      {},
+      { certificatePem: String(cert), keyPem: String(key) },
+    );
     return { ...issued, cert: `${issued.cert}${cert}` };
   },
   "signed by an intermediate that the CA does not allow": ({ sign }) => {
     const own = { commonName: "between", use: { kind: "ca" } } as const;
     const { cert, key } = sign(own);
-    const issued = sign({}, {
-      certificatePem: String(cert),
-      keyPem: String(key),
-    });
+    const issued = sign(
+      {},
+      { certificatePem: String(cert), keyPem: String(key) },
+    );
     return { ...issued, cert: `${issued.cert}${cert}` };
   },
   "that belongs to a CA": ({ sign }) => sign({ use: { kind: "ca" } }),

@@ -83,10 +83,10 @@ testWith(
             args: ["-c", script, address],
             stderr: "inherit",
           }).output();
-          assert.deepEqual([code, new TextDecoder().decode(stdout)], [
-            0,
-            expected,
-          ]);
+          assert.deepEqual(
+            [code, new TextDecoder().decode(stdout)],
+            [0, expected],
+          );
         } finally {
           assert.equal(await dev.stop(), 0, dev.text);
         }

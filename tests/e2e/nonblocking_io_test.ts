@@ -66,10 +66,10 @@ testWith(
             ]);
             assert.notEqual(blocking.stdout, "");
             assert.ok(name !== "records" || blocking.stdout === lines);
-            assert.deepEqual([slow.code, slow.stdout.length], [
-              blocking.code,
-              blocking.stdout.length,
-            ]);
+            assert.deepEqual(
+              [slow.code, slow.stdout.length],
+              [blocking.code, blocking.stdout.length],
+            );
             assert.ok(slow.stdout === blocking.stdout);
           },
         );

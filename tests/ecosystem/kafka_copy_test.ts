@@ -302,11 +302,10 @@ async function checkAccess(kafka, source, { root, nobody }): Promise<void> {
     "ALLOW User:CN=eve,O=x 3 2:pay",
   ]);
   const copy = (isDryRun: boolean) =>
-    copyAccess({ source, target: root }, {
-      acls: true,
-      quotas: true,
-      isDryRun,
-    });
+    copyAccess(
+      { source, target: root },
+      { acls: true, quotas: true, isDryRun },
+    );
   const changes = [
     "allow * consume:group:*",
     "allow shop produce:shop-*",

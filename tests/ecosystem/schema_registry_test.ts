@@ -51,10 +51,10 @@ testWith(
         assert.deepEqual(await request(url), [1, 2]);
         for (const version of [1, 2]) {
           const { id, schema } = await request(`${url}/${version}`);
-          assert.deepEqual([id, JSON.parse(schema)], [
-            ids[version - 1],
-            schemaWith(version),
-          ]);
+          assert.deepEqual(
+            [id, JSON.parse(schema)],
+            [ids[version - 1], schemaWith(version)],
+          );
         }
       });
     }),

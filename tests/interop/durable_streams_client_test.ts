@@ -94,10 +94,15 @@ testWith(
           token: stdout.trim(),
           ca: workspace.path("config/ca.pem"),
         });
-        await t.step("Node", async () =>
-          assert.equal(await runOnNode(target("node")), RESULT));
-        await t.step("Chromium", async () =>
-          assert.equal(await runInBrowser(target("browser"), page), RESULT));
+        await t.step(
+          "Node",
+          async () => assert.equal(await runOnNode(target("node")), RESULT),
+        );
+        await t.step(
+          "Chromium",
+          async () =>
+            assert.equal(await runInBrowser(target("browser"), page), RESULT),
+        );
       } finally {
         await server.shutdown();
         await Deno.remove(directory, { recursive: true });

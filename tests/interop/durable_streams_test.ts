@@ -84,8 +84,11 @@ testWith(
       const survivors = cluster.others(leader);
       const rpcAddress = (name: string) =>
         `127.0.0.1:${cluster.agent(name).rpcPort}`;
-      await appendDuringFailover(workspace, rpcAddress(survivors[0]!), () =>
-        cluster.agent(leader).stop("SIGKILL"));
+      await appendDuringFailover(
+        workspace,
+        rpcAddress(survivors[0]!),
+        () => cluster.agent(leader).stop("SIGKILL"),
+      );
       // The suite does not retry a 503, so wait for a new leader first.
       const [follower = ""] = cluster.others(
         leader,

@@ -119,8 +119,10 @@ testWith(
       await pipeline.settle("consumer", "the last upgrade");
 
       const revoked = countRevoked();
-      await killLeader(cluster.nodes, (event) =>
-        pipeline.settle("consumer", event));
+      await killLeader(
+        cluster.nodes,
+        (event) => pipeline.settle("consumer", event),
+      );
       // Each member needs a heartbeat with the new leader to get its new partition.
       await pipeline.addTopic("in-2", 3);
       await pipeline.settle("consumer", "the creation of a matching topic");

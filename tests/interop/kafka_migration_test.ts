@@ -69,12 +69,13 @@ testWith(
         args: () => ["--kafka-defaults"],
       });
       const migration = new Migration(broker.address, cluster);
-      await t.step("the guide shows the real output", () =>
-        followGuide(migration));
+      await t.step(
+        "the guide shows the real output",
+        () => followGuide(migration),
+      );
       for (const [name, step] of Object.entries(LIVE_STEPS)) {
         if (
-          !await t.step(name, () =>
-            step(migration))
+          !await t.step(name, () => step(migration))
         ) break;
       }
       for (const [name, step] of Object.entries(APPLICATION_STEPS)) {

@@ -34,8 +34,11 @@ testWith(
         await runLoad("fill", { ...load, partitions: 1, batch: 2, count: 2 });
         await until("the records", () => offsets.length >= total, TIMEOUT_MS);
       };
-      await until("the redirect", () =>
-        port === cluster.ports.get(rack), TIMEOUT_MS);
+      await until(
+        "the redirect",
+        () => port === cluster.ports.get(rack),
+        TIMEOUT_MS,
+      );
       await produceAndConsume(2);
       await cluster.nodes.agent(rack).stop("SIGKILL");
       await produceAndConsume(4);

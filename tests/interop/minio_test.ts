@@ -7,10 +7,10 @@ import { testWith } from "../support/requirements.ts";
 testWith(MINIO, "S3Store works with MinIO", async (context) => {
   await using minio = await startMinio({ region: "eu-west-1" });
   const open = ({ address = {}, env = {}, options = {} }) => {
-    const store = openObjectStore({ ...minio.address("p"), ...address }, {
-      getEnv: (name) => ({ ...minio.env, ...env })[name],
-      ...options,
-    });
+    const store = openObjectStore(
+      { ...minio.address("p"), ...address },
+      { getEnv: (name) => ({ ...minio.env, ...env })[name], ...options },
+    );
     return Object.assign(store, { [Symbol.dispose]: () => store.close() });
   };
 

@@ -14,11 +14,10 @@ function findLoop(name: string) {
 
 for (const form of FORMS) {
   for (
-    const [name, fault, nodeCount] of [["records()", separateNodes, 3], [
-      "transform()",
-      fillDisk,
-      1,
-    ]] as const
+    const [name, fault, nodeCount] of [
+      ["records()", separateNodes, 3],
+      ["transform()", fillDisk, 1],
+    ] as const
   ) {
     Deno.test(`${name} of a ${form} fails once an outage exceeds an explicit timeout`, () =>
       Cell.use({ loop: findLoop(name), form, nodeCount }, async (cell) => {

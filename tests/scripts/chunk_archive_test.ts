@@ -99,15 +99,18 @@ Deno.test("runArchive() uses node:vm only if Deno's internal API is missing", as
 });
 
 Deno.test("runArchive() loads chunks and workers after its file is overwritten and removed", async () => {
-  const archive = build({
-    "main.js": `Deno.writeTextFileSync("program.js", "another version");
+  const archive = build(
+    {
+      "main.js": `Deno.writeTextFileSync("program.js", "another version");
 await import("./lazy-AAAAAAAA.js");
 Deno.removeSync("program.js");
 const worker = new Worker(new URL("./thread.ts", import.meta.url), { type: "module" });
 worker.onmessage = ({ data }) => console.log(data);
 `,
-    "lazy-AAAAAAAA.js": `console.log("chunk");`,
-  }, { "thread.ts": `postMessage("worker"); close();` });
+      "lazy-AAAAAAAA.js": `console.log("chunk");`,
+    },
+    { "thread.ts": `postMessage("worker"); close();` },
+  );
   assert.equal(await run(archive), "chunk\nworker\n");
 });
 
@@ -120,15 +123,18 @@ const LONG_COMMENT = `// ${"x".repeat(20_000)}\n`;
  */
 function buildVersion(version) {
   const print = (part) => `console.log("${part} ${version}");\n`;
-  const archive = build({
-    "main.js": `${LONG_COMMENT}${print("entry")}
+  const archive = build(
+    {
+      "main.js": `${LONG_COMMENT}${print("entry")}
 await import("./long-AAAAAAAA.js");
 await import("./short-BBBBBBBB.js");
 new Worker(new URL("./thread.ts", import.meta.url), { type: "module" });
 `,
-    "long-AAAAAAAA.js": LONG_COMMENT + print("long"),
-    "short-BBBBBBBB.js": print("short"),
-  }, { "thread.ts": `${LONG_COMMENT}${print("worker")}close();` });
+      "long-AAAAAAAA.js": LONG_COMMENT + print("long"),
+      "short-BBBBBBBB.js": print("short"),
+    },
+    { "thread.ts": `${LONG_COMMENT}${print("worker")}close();` },
+  );
   return (print("module") + archive).padEnd(LONG_COMMENT.length);
 }
 

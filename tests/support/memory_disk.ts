@@ -154,10 +154,10 @@ export class MemoryDisk implements AllocatingDisk {
     this.#live.set(to, inode);
     this.#live.delete(from);
     // A rename is atomic, so a crash never loses both names.
-    this.#addChange([{ path: to, target: inode }, {
-      path: from,
-      target: null,
-    }]);
+    this.#addChange([
+      { path: to, target: inode },
+      { path: from, target: null },
+    ]);
   }
 
   async syncDirectory(path: string): Promise<void> {

@@ -186,9 +186,11 @@ export async function runPlan(
         notes: [...printed, ...later],
       }),
     );
-  } else {printEscaped(
+  } else {
+    printEscaped(
       `${dryRun ? "would apply" : "applied"} ${count} to revision ${revision}`,
-    );}
+    );
+  }
   warnOfRemainingAccess(result);
   if (result.unconfirmed.length > 0) throw new ExitError(EXIT.needsAttention);
 }

@@ -308,8 +308,10 @@ export function removeCommand(): AnyCommand {
         async (client, { step }) =>
           await checkRemoval(
             options,
-            await step<Plan>(`node ${node}`, (mode) =>
-              client.removeNode({ node, mode, living })),
+            await step<Plan>(
+              `node ${node}`,
+              (mode) => client.removeNode({ node, mode, living }),
+            ),
           ),
       );
       printNotice(

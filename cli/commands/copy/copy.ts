@@ -203,12 +203,15 @@ async function copyKafkaCluster(
   const { copyFromKafka } = await import("./kafka/copy_from_kafka.ts");
   const target = remote?.options ?? readClientOptions(command);
   const source = { addrs, propertiesFile, timeoutMs: target.timeoutMs };
-  await copyFromKafka({ source, target }, {
-    ...command.opts(),
-    selection: path.join("/") || "*",
-    outageMsMax: readReconnectTimeoutMs(command),
-    targetFlags: readTargetFlags(command, { to, addrs: target.addrs }),
-  });
+  await copyFromKafka(
+    { source, target },
+    {
+      ...command.opts(),
+      selection: path.join("/") || "*",
+      outageMsMax: readReconnectTimeoutMs(command),
+      targetFlags: readTargetFlags(command, { to, addrs: target.addrs }),
+    },
+  );
 }
 
 function readTarget(command: CopyCommand): string {

@@ -87,7 +87,7 @@ export async function growTarget(
 ): Promise<void> {
   const hasEnough = async (): Promise<boolean> =>
     (await describeSameTopic(target, { role: "target", id })).partitionCount >=
-      partitionCount;
+    partitionCount;
   if (await hasEnough()) return;
   try {
     await target.client.topics.grow(target.topic, partitionCount);

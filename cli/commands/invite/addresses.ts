@@ -131,9 +131,11 @@ export function planRestarts(
     if (kafka && kafka !== node.kafka) {
       const address = formatWildcard(kafka);
       if (!node.hasKafkaList) flags["kafka-addr"] = address;
-      else {printNotice(
+      else {
+        printNotice(
           `in --kafka-addr of ${node.name}, move the ssl listener to ${address}`,
-        );}
+        );
+      }
     }
     const isLocal = node.name === local?.name;
     if (isLocal && !isLoopback(host)) {

@@ -575,9 +575,8 @@ function detectDiskProblem(
     leaderEvents.find(({ message, timeMs }) =>
       message === LOG_MESSAGES.transferredForDisk &&
       Math.abs(timeMs - current.timeMs) <= TOLERANCE_MS
-    ) ?? leaderEvents.find(({ message }) =>
-      message === LOG_MESSAGES.steppedDown
-    );
+    ) ??
+      leaderEvents.find(({ message }) => message === LOG_MESSAGES.steppedDown);
   const diskState = stepDownEvent?.fields["disk"];
   const reason = stepDownEvent?.fields["reason"];
   const evidence = stepDownEvent === undefined ? [] : [stepDownEvent];

@@ -478,10 +478,12 @@ function selectReporter(
     if (!("offset" in acknowledgement)) {
       toRanges(acknowledgement.offsets).forEach(print);
     } else if (topic !== undefined) print(acknowledgement);
-    else {print({
+    else {
+      print({
         offset: acknowledgement.offset,
         count: acknowledgement.count,
-      });}
+      });
+    }
   };
 }
 

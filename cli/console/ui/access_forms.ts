@@ -86,10 +86,11 @@ export const FORMS = {
     title: "New user",
     description:
       "The user logs in to the console and to Kafka clients with the password. Without one, the user gets a token for 30 days.",
-    fields: [USER, { ...PERMISSIONS, isOptional: true }, {
-      ...PASSWORD,
-      isOptional: true,
-    }],
+    fields: [
+      USER,
+      { ...PERMISSIONS, isOptional: true },
+      { ...PASSWORD, isOptional: true },
+    ],
     toChanges: ([subject = "", permissions = "", password], { secret }) => [
       { operation: "create", entry: { kind: "user", subject } },
       ...putGrants("allow", { kind: "user", name: subject }, permissions),
@@ -166,9 +167,11 @@ export const FORMS = {
     title: "Set quota",
     description:
       "The user * is the default. Requests and bytes are per second.",
-    fields: [USER, { label: "Resource", choices: QUOTA_RESOURCES }, {
-      label: "Limit",
-    }],
+    fields: [
+      USER,
+      { label: "Resource", choices: QUOTA_RESOURCES },
+      { label: "Limit" },
+    ],
     toChanges: ([subject = "", limit = "", max = ""]) =>
       put({ kind: "quota", subject, limit, max: parseCount(max) }),
   },

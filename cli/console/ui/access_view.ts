@@ -160,25 +160,21 @@ function EntryTable({ tab, search, lastResult, onAction }: TableProps) {
   if (state.data === undefined) return renderPollStatus(state);
   const { entries, nextPage } = state.data;
   const renderButtons = (entry: Entry) =>
-    listActions(entry).map(([label, form]) =>
-      html`
-        <button aria-label=${form.title}
-          onClick=${() => onAction(form)}>${label}…</button>${" "}
-      `
-    );
-  const renderActions = (entry: Entry) =>
-    html`
-      <${Controls} needs=${getChangeNeeds(tab)} isQuiet>
-        ${renderButtons(entry)}
-      </${Controls}>
-    `;
+    listActions(entry).map(([label, form]) => html`
+      <button aria-label=${form.title}
+        onClick=${() => onAction(form)}>${label}…</button>${" "}
+    `);
+  const renderActions = (entry: Entry) => html`
+    <${Controls} needs=${getChangeNeeds(tab)} isQuiet>
+      ${renderButtons(entry)}
+    </${Controls}>
+  `;
   const columns: Column<Entry>[] = [["Entry", "rule", formatEntry]];
   if (entries.some(formatState)) {
-    columns.push(["State", "", formatState], [
-      "Creator",
-      "wide",
-      ({ createdBy }) => createdBy,
-    ]);
+    columns.push(
+      ["State", "", formatState],
+      ["Creator", "wide", ({ createdBy }) => createdBy],
+    );
   }
   if (!isReadOnly()) {
     columns.push([

@@ -95,10 +95,13 @@ export function Chart({ title, times, lines, formatValue }: ChartProps) {
                   peak.value,
                 )}, ${formatClockTime(peak.time).slice(0, 5)}</span>
             `}</small></span>
-        <span class="values">${lines.map((line, lineIndex) =>
-          html`<span class="value"><strong>${formatCurrentValue(line)}</strong>
-        <small class="line-${lineIndex}">${line.name}</small></span>`
-        )}</span>
+        <span class="values">${lines.map((
+          line,
+          lineIndex,
+        ) => html`<span class="value"><strong>${
+          formatCurrentValue(line)
+        }</strong>
+        <small class="line-${lineIndex}">${line.name}</small></span>`)}</span>
       </figcaption>
       <div class="plot" ref=${container} role="img"
         aria-label="${title}${sinceLabel}: ${lines.map((

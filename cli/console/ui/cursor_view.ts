@@ -94,15 +94,20 @@ function toRows(cursors: readonly Cursor[], name: string): CursorRow[] {
 function createColumns(
   onOpen: (dialog: CursorDialog) => void,
 ): Column<CursorRow>[] {
-  const renderActions = (cursor: Cursor) =>
-    html`
-      <${Menu} label="Actions for ${describePartition(cursor)}" items=${[
-        ["Reset…", () =>
-          onOpen({ action: "reset", cursor }), NEEDS.resetCursor(cursor)],
-        ["Delete…", () =>
-          onOpen({ action: "delete", cursor }), NEEDS.deleteCursor(cursor)],
-      ]} />
-    `;
+  const renderActions = (cursor: Cursor) => html`
+    <${Menu} label="Actions for ${describePartition(cursor)}" items=${[
+      [
+        "Reset…",
+        () => onOpen({ action: "reset", cursor }),
+        NEEDS.resetCursor(cursor),
+      ],
+      [
+        "Delete…",
+        () => onOpen({ action: "delete", cursor }),
+        NEEDS.deleteCursor(cursor),
+      ],
+    ]} />
+  `;
   return [
     ["Reads", "name", renderPartitionLink],
     LAG_COLUMN,

@@ -53,10 +53,13 @@ export function HistoryView() {
             onInput=${(event: Event) =>
               setSearch(getInputValue(event))} /></div>
         <ol class="card events" tabindex="0"
-          aria-label="Events">${matchingLines.slice(0, EVENTS_MAX).map((line) =>
-            html`<li title=${line.raw}><time>${formatEventTime(line)}</time>
+          aria-label="Events">${matchingLines.slice(0, EVENTS_MAX).map((
+            line,
+          ) => html`<li title=${line.raw}><time>${formatEventTime(line)}</time>
               <span>${line.text}</span>
-              <small>${line.nodes.join(", ")}</small></li>`
+              <small>${
+                line.nodes.join(", ")
+              }</small></li>`
           )}${matchingLines.length === 0 &&
             html`<li class="quiet">No events match.</li>`}</ol>
         ${matchingLines.length > EVENTS_MAX &&

@@ -42,14 +42,12 @@ export function InternalsView({ cluster, view }: Props) {
 /** Renders the cluster's version, certificate expiry, default retention and storage. */
 function renderSummary({ snapshot }: Cluster): ComponentChild {
   const items = summarizeCluster(snapshot?.nodes ?? [], getNowMs())
-    .map(({ name, text, isUrgent }) =>
-      html`
-        <div>
-          <dt>${name}</dt>
-          <dd class=${isUrgent ? "warn" : ""}>${text}</dd>
-        </div>
-      `
-    );
+    .map(({ name, text, isUrgent }) => html`
+      <div>
+        <dt>${name}</dt>
+        <dd class=${isUrgent ? "warn" : ""}>${text}</dd>
+      </div>
+    `);
   return html`<dl class="card strip" aria-label="Cluster summary">${items}</dl>`;
 }
 

@@ -75,15 +75,13 @@ export function JobList({ jobs, ...props }: Props) {
   return html`
     ${renderFailure(decoded.failure)}
     ${needsHint && renderRegistryHint()}
-    <ol class="card jobs" aria-label="Jobs">${jobs.map((job) =>
-      html`
-        <${JobItem} key=${`${job.log} ${job.offset} ${job.letter}`} job=${job} locate=${locate}
-          row=${decoded.data?.get(identifyData(job)) ?? toRow(job)}
-          log=${logs.get(getLogName(job))} partition=${logs.get(
-            getPartitionName(job),
-          )} ...${props} />
-      `
-    )}</ol>
+    <ol class="card jobs" aria-label="Jobs">${jobs.map((job) => html`
+      <${JobItem} key=${`${job.log} ${job.offset} ${job.letter}`} job=${job} locate=${locate}
+        row=${decoded.data?.get(identifyData(job)) ?? toRow(job)}
+        log=${logs.get(getLogName(job))} partition=${logs.get(
+          getPartitionName(job),
+        )} ...${props} />
+    `)}</ol>
   `;
 }
 
@@ -158,12 +156,13 @@ function renderActions(job: Job, queue: Reader, onRequest: Props["onRequest"]) {
   // A retry makes a job due, which these already are.
   const isDue = state === "ready" || state === "blocked" ||
     (state === "retrying" && Number(job.dueMs) <= getNowMs());
-  const renderButton = (label: string, request: Omit<JobRequest, "target">) =>
-    html`
-      <button aria-label="${label} job ${job.offset}"
-        onClick=${() =>
-          onRequest({ ...request, target: job })}>${label}</button>
-    `;
+  const renderButton = (
+    label: string,
+    request: Omit<JobRequest, "target">,
+  ) => html`
+    <button aria-label="${label} job ${job.offset}"
+      onClick=${() => onRequest({ ...request, target: job })}>${label}</button>
+  `;
   const retry = renderButton("Retry", { action: "retry" });
   const correct = renderButton("Correct", {
     action: "retry",

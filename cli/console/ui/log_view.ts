@@ -210,10 +210,10 @@ function LogDialog({ kind, log, onClose }: DialogProps) {
   };
   return html`<${ChangeDialog} ...${change} onClose=${onClose} onDone=${handleDone}>
     ${
-    kind === "trim" && html`<p class="bar"><label>Records below offset
+      kind === "trim" && html`<p class="bar"><label>Records below offset
       <input type="number" min="0" value=${beforeOffset}
         onInput=${(event: Event) =>
-      setBeforeOffset(getInputValue(event))} /></label></p>`
-  }
+          setBeforeOffset(getInputValue(event))} /></label></p>`
+    }
   </${ChangeDialog}>`;
 }

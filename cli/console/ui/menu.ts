@@ -31,14 +31,12 @@ export function Menu({ label, items }: Props) {
   if (isReadOnly()) return null;
   const handleToggle = ({ newState }: ToggleEvent) =>
     setOpen(newState === "open");
-  const buttons = items.map(([name, action, needs]) =>
-    html`
-      <${Controls} key=${name} needs=${isOpen ? needs : []}>
-        <button popovertarget=${id} popovertargetaction="hide"
-          disabled=${action === undefined} onClick=${action}>${name}</button>
-        </${Controls}>
-    `
-  );
+  const buttons = items.map(([name, action, needs]) => html`
+    <${Controls} key=${name} needs=${isOpen ? needs : []}>
+      <button popovertarget=${id} popovertargetaction="hide"
+        disabled=${action === undefined} onClick=${action}>${name}</button>
+      </${Controls}>
+  `);
   return html`
     <button class="quiet-button" popovertarget=${id} aria-label=${label}>
       <span aria-hidden="true">•••</span></button>

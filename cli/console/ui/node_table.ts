@@ -49,12 +49,10 @@ export function NodeTable({ nodes }: { readonly nodes: readonly Node[] }) {
             <th class="narrow"><span class="visually-hidden">Actions</span></th>
           </tr>
         </thead>
-        <tbody>${nodes.map((node) =>
-          html`
-            <${NodeRow} key=${node.server.id} node=${node}
-              onAction=${onAction} onRequestConfirmation=${setPending} />
-          `
-        )}</tbody>
+        <tbody>${nodes.map((node) => html`
+          <${NodeRow} key=${node.server.id} node=${node}
+            onAction=${onAction} onRequestConfirmation=${setPending} />
+        `)}</tbody>
       </table>
     </section>
     ${pending !== undefined && html`

@@ -287,17 +287,15 @@ function Toolbar({ queue, tab, onRequest }: Props) {
   return html`
     <nav class="card tabs" aria-label="Job states">${tabs.map((
       [id, label, jobCount],
-    ) =>
-      html`
-        <a href=${formatQueueLink(queue, id)} aria-current=${id === tab
-          ? "page"
-          : undefined}>
-          <strong class=${jobCount > 0
-            ? { failed: "warn", dead: "bad" }[id as string]
-            : ""}>${formatJobCount(queue, id)}</strong>
-          ${" "}${label}</a>
-      `
-    )}</nav>
+    ) => html`
+      <a href=${formatQueueLink(queue, id)} aria-current=${id === tab
+        ? "page"
+        : undefined}>
+        <strong class=${jobCount > 0
+          ? { failed: "warn", dead: "bad" }[id as string]
+          : ""}>${formatJobCount(queue, id)}</strong>
+        ${" "}${label}</a>
+    `)}</nav>
     ${tabs.some(([id]) => formatJobCount(queue, id).endsWith("+")) &&
       html`
         <p

@@ -66,14 +66,13 @@ export function RecordList({ rows, format, onToggle, resend }: Props) {
   return html`
     <ol class="card records ${classNames}" onKeyDown=${handleKeyDown}>${rows
       .map(
-        (row) =>
-          html`
-            <${RecordRow} key=${row.id} row=${row} format=${format}
-              isExpanded=${expandedIds.has(
-                row.id,
-              )} isTabStop=${row.id === tabStopId}
-              onToggle=${toggle} onFocus=${setFocusedId} resend=${resend} />
-          `,
+        (row) => html`
+          <${RecordRow} key=${row.id} row=${row} format=${format}
+            isExpanded=${expandedIds.has(
+              row.id,
+            )} isTabStop=${row.id === tabStopId}
+            onToggle=${toggle} onFocus=${setFocusedId} resend=${resend} />
+        `,
       )}</ol>
   `;
 }
@@ -91,8 +90,7 @@ interface RowProps extends Pick<Props, "resend"> {
 function RecordRow(props: RowProps) {
   const { row, format, isExpanded, isTabStop, onToggle, onFocus } = props;
   return useMemo(
-    () =>
-      html`<li>
+    () => html`<li>
     <button aria-expanded=${isExpanded} tabindex=${isTabStop ? 0 : -1}
       onClick=${() => onToggle(row.id)}
       onFocus=${() => onFocus(row.id)}>
@@ -134,12 +132,10 @@ export function RecordDetails(
     <div class="record-details">
       <dl class="properties">${fields.filter(([, value]) => value !== "").map((
         [name, value],
-      ) =>
-        html`
-          <dt>${name}</dt>
-          <dd>${value}</dd>
-        `
-      )}</dl>
+      ) => html`
+        <dt>${name}</dt>
+        <dd>${value}</dd>
+      `)}</dl>
       <pre tabindex="0">${highlightJson(value)}</pre>
       <p class="bar">
         ${resend && html`

@@ -61,13 +61,12 @@ interface FieldsProps {
 
 /** Renders the size and age inputs. */
 export function RetentionFields({ text, onChange }: FieldsProps) {
-  const renderInput = (name: keyof RetentionText, parse: Parser) =>
-    html`
-      <input value=${text[name]} size="8" placeholder="default"
-        aria-invalid=${parseLimit(text[name], parse) === "invalid"}
-        onInput=${(event: Event) =>
-          onChange({ ...text, [name]: getInputValue(event) })} />
-    `;
+  const renderInput = (name: keyof RetentionText, parse: Parser) => html`
+    <input value=${text[name]} size="8" placeholder="default"
+      aria-invalid=${parseLimit(text[name], parse) === "invalid"}
+      onInput=${(event: Event) =>
+        onChange({ ...text, [name]: getInputValue(event) })} />
+  `;
   return html`
     <p class="bar">
       <label>Maximum size ${renderInput("size", parseSizeBytes)}</label>

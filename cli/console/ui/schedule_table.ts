@@ -62,18 +62,16 @@ function createColumns(
   const needs = NEEDS.append({ log: topic });
   const open = (action: ScheduleRequest["action"], schedule: Schedule) => () =>
     onRequest({ action, schedule });
-  const renderName = (schedule: Schedule) =>
-    html`
-      <button class="link" aria-label="Inspect ${schedule.id}"
-        onClick=${open("inspect", schedule)}>${schedule.id}</button>
-    `;
-  const renderActions = (schedule: Schedule) =>
-    html`
-      <${Menu} label="Actions for schedule ${schedule.id}" items=${[
-        ["Run now…", open("run", schedule), needs],
-        ["Remove…", open("remove", schedule), needs],
-      ]} />
-    `;
+  const renderName = (schedule: Schedule) => html`
+    <button class="link" aria-label="Inspect ${schedule.id}"
+      onClick=${open("inspect", schedule)}>${schedule.id}</button>
+  `;
+  const renderActions = (schedule: Schedule) => html`
+    <${Menu} label="Actions for schedule ${schedule.id}" items=${[
+      ["Run now…", open("run", schedule), needs],
+      ["Remove…", open("remove", schedule), needs],
+    ]} />
+  `;
   return [
     ["Schedule", "wrap", renderName],
     ["Rule", "wide", formatRule],

@@ -62,12 +62,10 @@ export function ShortcutsDialog({ onClose }: { readonly onClose: () => void }) {
   return html`
     <dialog ref=${dialog} onClose=${onClose} aria-labelledby="keys-title">
       <h2 id="keys-title">Keyboard shortcuts</h2>
-      <dl class="properties keys">${SHORTCUTS.map(([key, description]) =>
-        html`
-          <dt><kbd>${key}</kbd></dt>
-          <dd>${description}</dd>
-        `
-      )}</dl>
+      <dl class="properties keys">${SHORTCUTS.map(([key, description]) => html`
+        <dt><kbd>${key}</kbd></dt>
+        <dd>${description}</dd>
+      `)}</dl>
       <label class="choice"><input type="checkbox" checked=${isEnabled}
         onChange=${toggleShortcuts} /> Enable single-key shortcuts</label>
       <p class="actions"><button onClick=${() => dialog.current?.close()}>

@@ -117,12 +117,10 @@ export function renderTitle(view: string, name: string): ComponentChild {
 export function renderProperties(
   properties: readonly (readonly [name: string, value: ComponentChild])[],
 ): ComponentChild {
-  const items = properties.map(([name, value]) =>
-    html`
-      <dt>${name}</dt>
-      <dd>${value}</dd>
-    `
-  );
+  const items = properties.map(([name, value]) => html`
+    <dt>${name}</dt>
+    <dd>${value}</dd>
+  `);
   return html`<dl class="properties">${items}</dl>`;
 }
 

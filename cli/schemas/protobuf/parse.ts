@@ -77,16 +77,20 @@ export function parseFile(text: string): FileDescriptorProto {
   const enums = selectEnums(scope);
   const first = messages[0] ?? enums[0];
   const dependency = [...parsed.imports ?? [], ...parsed.weakImports ?? []];
-  return fromJson(FileDescriptorProtoSchema, {
-    package: parsed.package ?? "",
-    dependency,
-    publicDependency: listPublicImports(text).map((path) =>
-      dependency.indexOf(path)
-    ),
-    ...describeEdition(first?.toJSON().edition ?? "proto3"),
-    messageType: messages.map(describeMessage),
-    enumType: enums.map(describeEnum),
-  }, { ignoreUnknownFields: true });
+  return fromJson(
+    FileDescriptorProtoSchema,
+    {
+      package: parsed.package ?? "",
+      dependency,
+      publicDependency: listPublicImports(text).map((path) =>
+        dependency.indexOf(path)
+      ),
+      ...describeEdition(first?.toJSON().edition ?? "proto3"),
+      messageType: messages.map(describeMessage),
+      enumType: enums.map(describeEnum),
+    },
+    { ignoreUnknownFields: true },
+  );
 }
 
 /** Converts a field's name to lowerCamelCase, as protoc does for JSON. */

@@ -229,7 +229,7 @@ export class Cursors implements TableSection {
     }
     if (
       (this.#countsByCreator.get(quotaKey(logId, createdBy)) ?? 0) >=
-        CURSORS_PER_CREATOR_MAX
+      CURSORS_PER_CREATOR_MAX
     ) {
       return {
         ok: false,
@@ -336,7 +336,7 @@ export class Cursors implements TableSection {
       Map.groupBy(added, ({ logId, createdBy }) => quotaKey(logId, createdBy))
         .entries().every(([key, { length }]) =>
           (this.#countsByCreator.get(key) ?? 0) + length <=
-            CURSORS_PER_CREATOR_MAX
+          CURSORS_PER_CREATOR_MAX
         );
   }
 

@@ -410,6 +410,6 @@ function hasExpiredTombstones(
     .some(
       ({ fromOffset, endOffset }) =>
         Math.max(fromOffset, state.startOffset) <
-          Math.min(endOffset, log.endOffset - 1),
+        Math.min(endOffset, log.endOffset - 1),
     );
 }

@@ -150,10 +150,12 @@ export class EntryScan {
     for (const summary of summaries) {
       if (!this.#options.logs.isLive(summary)) deadBytes += summary.lengthBytes;
       else if (deadBytes >= SKIP_BYTES_MIN) break;
-      else {[readBytes, deadBytes] = [
+      else {
+        [readBytes, deadBytes] = [
           readBytes + deadBytes + summary.lengthBytes,
           0,
-        ];}
+        ];
+      }
       // A read that ends within an entry would have to be repeated for that part.
       if (readBytes >= READ_BYTES_MAX) return { bytesMax: readBytes };
       count += 1;

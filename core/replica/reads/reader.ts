@@ -268,10 +268,13 @@ export class ReplicaReader {
     if (from < this.lowestOffset(logId) || from >= end) return undefined;
     this.#checkReadable(logId, from);
     const knownEnd = sections.getUnknownOutcomeOffset(logId);
-    const batch = readVisible({
-      findVisible: (from) => transactions.findVisible(logId, from),
-      read: (request) => this.#readStored(logId, request),
-    }, { ...request, endOffset: offset(Math.min(end, knownEnd)) });
+    const batch = readVisible(
+      {
+        findVisible: (from) => transactions.findVisible(logId, from),
+        read: (request) => this.#readStored(logId, request),
+      },
+      { ...request, endOffset: offset(Math.min(end, knownEnd)) },
+    );
     if (knownEnd < end && !isCold(batch) && batch?.count === 0) {
       throw this.#unknownOutcomeError(logId, Math.max(from, knownEnd));
     }

@@ -240,9 +240,11 @@ class MethodRoute implements HttpRoute {
     const abortWith = (error: unknown) => controller.abort(error);
     const onDisconnect = () => abortWith(response.signal.reason);
     if (response.signal.aborted) onDisconnect();
-    else {response.signal.addEventListener("abort", onDisconnect, {
+    else {
+      response.signal.addEventListener("abort", onDisconnect, {
         once: true,
-      });}
+      });
+    }
     const cancelTimer = timeoutMs === undefined ? undefined : scheduler.after(
       timeoutMs,
       () => {

@@ -71,8 +71,11 @@ function produceStreamHandler({ records }: Service): MethodHandler {
       records.produceStream(
         call,
         decodeStream(messages, PRODUCE_CODEC),
-        toSink(sink, (responses) =>
-          sink.sendAll(responses.map(PRODUCE_CODEC.encodeResponse))),
+        toSink(
+          sink,
+          (responses) =>
+            sink.sendAll(responses.map(PRODUCE_CODEC.encodeResponse)),
+        ),
       ),
   };
 }

@@ -74,24 +74,28 @@ async function listOffsets(
   const outcomes = await settle<FoundOffset | undefined>(
     service.partitions.findOffsets(call, queries),
   );
-  const steps = nestInSteps(call, { topics, outcomes }, {
-    errorCodes: Array.isArray(outcomes) ? READ_ERROR_CODES : NODE_ERROR_CODES,
-    succeeded: (
-      found,
-      { partitionIndex, maxNumOffsets, timestamp },
-    ): object =>
-      TIERED_TIMESTAMPS.includes(timestamp) ? { partitionIndex } : ({
+  const steps = nestInSteps(
+    call,
+    { topics, outcomes },
+    {
+      errorCodes: Array.isArray(outcomes) ? READ_ERROR_CODES : NODE_ERROR_CODES,
+      succeeded: (
+        found,
+        { partitionIndex, maxNumOffsets, timestamp },
+      ): object =>
+        TIERED_TIMESTAMPS.includes(timestamp) ? { partitionIndex } : ({
+          partitionIndex,
+          offset: found?.offset,
+          timestamp: found?.timeMs,
+          leaderEpoch: found?.epoch,
+          oldStyleOffsets: found && maxNumOffsets > 0 ? [found.offset] : [],
+        }),
+      failed: ({ errorCode }, { partitionIndex }) => ({
         partitionIndex,
-        offset: found?.offset,
-        timestamp: found?.timeMs,
-        leaderEpoch: found?.epoch,
-        oldStyleOffsets: found && maxNumOffsets > 0 ? [found.offset] : [],
+        errorCode,
       }),
-    failed: ({ errorCode }, { partitionIndex }) => ({
-      partitionIndex,
-      errorCode,
-    }),
-  });
+    },
+  );
   return { topics: await service.runSteps(call, steps) };
 }
 
@@ -111,18 +115,22 @@ async function findEpochEnds(
   const outcomes = await settle<FoundOffset | undefined>(
     service.partitions.findOffsets(call, queries),
   );
-  const steps = nestInSteps(call, { topics, outcomes }, {
-    errorCodes: NODE_ERROR_CODES,
-    succeeded: (end, { partitionIndex }): object => ({
-      partitionIndex,
-      leaderEpoch: end?.epoch,
-      endOffset: end?.offset,
-    }),
-    failed: ({ errorCode }, { partitionIndex }) => ({
-      partitionIndex,
-      errorCode,
-    }),
-  });
+  const steps = nestInSteps(
+    call,
+    { topics, outcomes },
+    {
+      errorCodes: NODE_ERROR_CODES,
+      succeeded: (end, { partitionIndex }): object => ({
+        partitionIndex,
+        leaderEpoch: end?.epoch,
+        endOffset: end?.offset,
+      }),
+      failed: ({ errorCode }, { partitionIndex }) => ({
+        partitionIndex,
+        errorCode,
+      }),
+    },
+  );
   return { topics: await service.runSteps(call, steps) };
 }
 
@@ -140,15 +148,19 @@ async function deleteRecords(
     })),
   );
   const outcomes = await settle<number>(service.partitions.trim(call, trims));
-  const steps = nestInSteps(call, { topics, outcomes }, {
-    succeeded: (lowWatermark, { partitionIndex }): object => ({
-      partitionIndex,
-      lowWatermark,
-    }),
-    failed: ({ errorCode }, { partitionIndex }) => ({
-      partitionIndex,
-      errorCode,
-    }),
-  });
+  const steps = nestInSteps(
+    call,
+    { topics, outcomes },
+    {
+      succeeded: (lowWatermark, { partitionIndex }): object => ({
+        partitionIndex,
+        lowWatermark,
+      }),
+      failed: ({ errorCode }, { partitionIndex }) => ({
+        partitionIndex,
+        errorCode,
+      }),
+    },
+  );
   return { topics: await service.runSteps(call, steps) };
 }

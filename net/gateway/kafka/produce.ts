@@ -207,25 +207,29 @@ function toTopics(
   outcomes: Outcomes<Written>,
 ): TopicResponses {
   type Partition = NonNullable<TopicResponses[number]["partitions"]>[number];
-  return nestOutcomes(call, { topics, outcomes }, {
-    succeeded: (written, { partitionIndex }): Partition => ({
-      partitionIndex,
-      baseOffset: written.offset,
-      logAppendTimeMs: written.appendTimeMs,
-      logStartOffset: written.lowestOffset,
-    }),
-    failed: ({ errorMessage }, { partitionIndex }, error): Partition => ({
-      partitionIndex,
-      errorCode: call.apiVersion >= ABORTABLE_VERSION_MIN &&
-          getRejection(error) === "invalid_state"
-        ? KAFKA_ERROR.TRANSACTION_ABORTABLE
-        : toProduceCode(error),
-      recordErrors: getInvalidIndexes(error).map((batchIndex) => ({
-        batchIndex,
-      })),
-      errorMessage,
-    }),
-  });
+  return nestOutcomes(
+    call,
+    { topics, outcomes },
+    {
+      succeeded: (written, { partitionIndex }): Partition => ({
+        partitionIndex,
+        baseOffset: written.offset,
+        logAppendTimeMs: written.appendTimeMs,
+        logStartOffset: written.lowestOffset,
+      }),
+      failed: ({ errorMessage }, { partitionIndex }, error): Partition => ({
+        partitionIndex,
+        errorCode: call.apiVersion >= ABORTABLE_VERSION_MIN &&
+            getRejection(error) === "invalid_state"
+          ? KAFKA_ERROR.TRANSACTION_ABORTABLE
+          : toProduceCode(error),
+        recordErrors: getInvalidIndexes(error).map((batchIndex) => ({
+          batchIndex,
+        })),
+        errorMessage,
+      }),
+    },
+  );
 }
 
 /** Returns an error that the response reports with a specific Kafka code. */

@@ -102,16 +102,19 @@ export class KafkaServer {
     const { clock, scheduler, onBytes, onConnection } = this.#options;
     const peer = this.#identify(accepted, listener);
     const readAdmission = this.#admissionQueue.join(() => socket.destroyed);
-    const session: Session = new Session({ ...this.#host, readAdmission }, {
-      listener,
-      peer,
-      requiresToken: listener.protocol !== "plaintext" &&
-        peer.subject === undefined,
-      isDisconnected: () => connection.isDisconnected,
-      getInput: () => connection,
-      finish: () => connection.finish(),
-      fail: (error) => connection.fail(error),
-    });
+    const session: Session = new Session(
+      { ...this.#host, readAdmission },
+      {
+        listener,
+        peer,
+        requiresToken: listener.protocol !== "plaintext" &&
+          peer.subject === undefined,
+        isDisconnected: () => connection.isDisconnected,
+        getInput: () => connection,
+        finish: () => connection.finish(),
+        fail: (error) => connection.fail(error),
+      },
+    );
     const connection: ServerConnection = new ServerConnection({
       handler: session,
       writeBytesMax: socket instanceof TLSSocket

@@ -182,18 +182,22 @@ async function describeProducers(
   const outcomes = await settle(
     service.transactions.describeProducers(call, names),
   );
-  const steps = nestInSteps(call, { topics, outcomes }, {
-    errorCodes: NODE_ERROR_CODES,
-    succeeded: (producers, partitionIndex): object => ({
-      partitionIndex,
-      activeProducers: producers.map((producer) => ({
-        producerId: producer.producerId,
-        producerEpoch: producer.epoch,
-        lastTimestamp: producer.openedMs,
-        currentTxnStartOffset: producer.firstOffset,
-      })),
-    }),
-    failed: (fields, partitionIndex) => ({ partitionIndex, ...fields }),
-  });
+  const steps = nestInSteps(
+    call,
+    { topics, outcomes },
+    {
+      errorCodes: NODE_ERROR_CODES,
+      succeeded: (producers, partitionIndex): object => ({
+        partitionIndex,
+        activeProducers: producers.map((producer) => ({
+          producerId: producer.producerId,
+          producerEpoch: producer.epoch,
+          lastTimestamp: producer.openedMs,
+          currentTxnStartOffset: producer.firstOffset,
+        })),
+      }),
+      failed: (fields, partitionIndex) => ({ partitionIndex, ...fields }),
+    },
+  );
   return { topics: await service.runSteps(call, steps) };
 }

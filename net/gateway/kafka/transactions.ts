@@ -107,19 +107,23 @@ async function addPartitions(
     ? reportTransactionError(call, outcomes)
     : undefined;
   return {
-    topics: nestOutcomes(call, { topics, outcomes }, {
-      // librdkafka aborts the transaction after the usual code of an unavailable partition.
-      errorCodes: {
-        overloaded: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
-        unavailable: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
+    topics: nestOutcomes(
+      call,
+      { topics, outcomes },
+      {
+        // librdkafka aborts the transaction after the usual code of an unavailable partition.
+        errorCodes: {
+          overloaded: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
+          unavailable: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
+        },
+        succeeded: (_added, partitionIndex): object => ({ partitionIndex }),
+        failed: ({ errorCode }, partitionIndex, error) => ({
+          partitionIndex,
+          errorCode: findFencedCode(call, "control", error) ?? requestCode ??
+            errorCode,
+        }),
       },
-      succeeded: (_added, partitionIndex): object => ({ partitionIndex }),
-      failed: ({ errorCode }, partitionIndex, error) => ({
-        partitionIndex,
-        errorCode: findFencedCode(call, "control", error) ?? requestCode ??
-          errorCode,
-      }),
-    }),
+    ),
   };
 }
 

@@ -50,20 +50,24 @@ export async function trim(
 ): Promise<Fields<TrimResponse>> {
   const name = parseTrimmedName(request.log);
   let ranLocally = false;
-  const response = await runOnLeader(node, {
-    method: Admin.method.trim,
-    isRepeatable: "yes",
-    authorize: () => {
-      if (isLedgerName(name)) authorizeAdmin(node, call);
-      node.guard.authorize(call.peer, name, "delete");
-      return name;
+  const response = await runOnLeader(
+    node,
+    {
+      method: Admin.method.trim,
+      isRepeatable: "yes",
+      authorize: () => {
+        if (isLedgerName(name)) authorizeAdmin(node, call);
+        node.guard.authorize(call.peer, name, "delete");
+        return name;
+      },
+      execute: async (raftGroup) => {
+        const response = await trimOnLeader(raftGroup, call, request);
+        ranLocally = !isCold(response);
+        return response;
+      },
     },
-    execute: async (raftGroup) => {
-      const response = await trimOnLeader(raftGroup, call, request);
-      ranLocally = !isCold(response);
-      return response;
-    },
-  }, { call, request });
+    { call, request },
+  );
   if (ranLocally || request.dryRun) return response;
   const log = node.raftGroup.log(DEFAULT_LOG);
   return { ...response, removedBytes: await log?.reclaim() ?? 0 };

@@ -145,13 +145,10 @@ export function resolveResources(
   const groupId = resource.createdBy === undefined
     ? parseCursorName(cursor.name)
     : undefined;
-  return groupId === undefined
-    ? [resource]
-    : [{ ...resource, isImplied: true }, {
-      ...resource,
-      kind: "group",
-      name: groupId,
-    }];
+  return groupId === undefined ? [resource] : [
+    { ...resource, isImplied: true },
+    { ...resource, kind: "group", name: groupId },
+  ];
 }
 
 /**

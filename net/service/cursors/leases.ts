@@ -372,36 +372,44 @@ export class Leases {
     const { epoch: expectedEpoch } = state;
     const { cursor } = queue;
     const lease = { holder, leaseMs, expectedEpoch };
-    await this.#execute(queue, { kind: "acquire", ...cursor, ...lease }, {
-      onSuccess: (response) => {
-        const epoch = new ByteReader(response, "a lease").varint();
-        if (this.#queues.get(toKey(cursor)) !== queue) return;
-        // The reader's call may have ended while the command was in flight.
-        if (!queue.waiting.includes(waiter)) {
-          return void (queue.endedEpoch = epoch);
-        }
-        queue.waiting = queue.waiting.filter((other) => other !== waiter);
-        queue.holder = waiter;
-        waiter.lastContactMs = this.#nowMs;
-        waiter.grant(epoch);
-        this.#checkExpiry(queue, waiter);
+    await this.#execute(
+      queue,
+      { kind: "acquire", ...cursor, ...lease },
+      {
+        onSuccess: (response) => {
+          const epoch = new ByteReader(response, "a lease").varint();
+          if (this.#queues.get(toKey(cursor)) !== queue) return;
+          // The reader's call may have ended while the command was in flight.
+          if (!queue.waiting.includes(waiter)) {
+            return void (queue.endedEpoch = epoch);
+          }
+          queue.waiting = queue.waiting.filter((other) => other !== waiter);
+          queue.holder = waiter;
+          waiter.lastContactMs = this.#nowMs;
+          waiter.grant(epoch);
+          this.#checkExpiry(queue, waiter);
+        },
+        onFailure: (error) => {
+          queue.waiting = queue.waiting.filter((other) => other !== waiter);
+          waiter.end(error);
+        },
       },
-      onFailure: (error) => {
-        queue.waiting = queue.waiting.filter((other) => other !== waiter);
-        waiter.end(error);
-      },
-    });
+    );
   }
 
   async #release(queue: WaitQueue): Promise<void> {
     const epoch = queue.endedEpoch;
     const { cursor } = queue;
-    await this.#execute(queue, { kind: "release", ...cursor, epoch }, {
-      onSuccess: () => undefined,
-      // The lease stays in the replicated state, so the next leader waits for
-      // it to expire.
-      onFailure: () => void (queue.endedEpoch = 0),
-    });
+    await this.#execute(
+      queue,
+      { kind: "release", ...cursor, epoch },
+      {
+        onSuccess: () => undefined,
+        // The lease stays in the replicated state, so the next leader waits for
+        // it to expire.
+        onFailure: () => void (queue.endedEpoch = 0),
+      },
+    );
   }
 
   async #execute(

@@ -139,10 +139,10 @@ export function partitionsWithCursors(
     ({ logId }) => logId,
   );
   return topic.logIds.map((id) =>
-    withQueues({ replica }, {
-      log: replica.logs.get(id)!,
-      cursors: cursorsByLog.get(id) ?? [],
-    })
+    withQueues(
+      { replica },
+      { log: replica.logs.get(id)!, cursors: cursorsByLog.get(id) ?? [] },
+    )
   );
 }
 

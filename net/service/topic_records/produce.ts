@@ -48,23 +48,27 @@ export function produceToTopic(
   call: Call,
   request: TopicProduceRequest,
 ): Promise<TopicProduceResponse> {
-  return runOnLeader(node, {
-    method: TopicRecords.method.produce,
-    isRepeatable: getRepeatability(request),
-    isAppend: true,
-    authorize: () => {
-      checkTopicName(request.topic);
-      node.guard.authorize(call.peer, request.topic, "produce");
-      checkProducer(request);
-      return request.topic;
+  return runOnLeader(
+    node,
+    {
+      method: TopicRecords.method.produce,
+      isRepeatable: getRepeatability(request),
+      isAppend: true,
+      authorize: () => {
+        checkTopicName(request.topic);
+        node.guard.authorize(call.peer, request.topic, "produce");
+        checkProducer(request);
+        return request.topic;
+      },
+      execute: async (raftGroup) => {
+        if (request.expectId === undefined) {
+          await raftGroup.autoCreator?.ensure(request.topic, call.peer);
+        }
+        return await new TopicAppend(raftGroup, call, request).run();
+      },
     },
-    execute: async (raftGroup) => {
-      if (request.expectId === undefined) {
-        await raftGroup.autoCreator?.ensure(request.topic, call.peer);
-      }
-      return await new TopicAppend(raftGroup, call, request).run();
-    },
-  }, { call, request });
+    { call, request },
+  );
 }
 
 function getRepeatability(request: TopicProduceRequest): Repeatable {

@@ -32,9 +32,11 @@ export async function publishMissing(
     const published = await publication.fetchDigest();
     if (published === undefined) missing.push(publication);
     else if (published === digest) report(`Already published: ${name}`);
-    else {conflicts.push(
+    else {
+      conflicts.push(
         `  ${name} has ${published}, but this build has ${digest}`,
-      );}
+      );
+    }
   }
   if (conflicts.length > 0) {
     throw new Error(

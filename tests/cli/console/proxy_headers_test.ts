@@ -23,10 +23,10 @@ Deno.test("findVisitorAddress() takes the first address that a proxy has appende
   };
   for (const [name, [values, hopCount, expected]] of Object.entries(rows)) {
     const headers = values.map((value) => ["x-forwarded-for", value]);
-    const { host, source } = findVisitorAddress({ headers, peer }, {
-      url,
-      hopCount,
-    });
+    const { host, source } = findVisitorAddress(
+      { headers, peer },
+      { url, hopCount },
+    );
     assert.equal(host, expected, name);
     assert.match(source, /X-Forwarded-For/, name);
   }

@@ -79,10 +79,10 @@ Deno.test("groupProblems() lists causes first, and adds up the partitions of a q
     groupProblems(queues, () => true).map((problems) =>
       problems.map(({ queue, text }) => `${queue.topic} ${text}`)
     ),
-    [["texts has stalled jobs"], [
-      "mail has 4 dead jobs",
-      "texts has 2 dead jobs",
-    ]],
+    [
+      ["texts has stalled jobs"],
+      ["mail has 4 dead jobs", "texts has 2 dead jobs"],
+    ],
   );
 });
 

@@ -59,10 +59,10 @@ Deno.test("mergeSamples() sums the samples that nodes took at the same time", ()
   const [first, second, ...more] = mergeSamples([leader, follower], 20_000);
   assert.deepEqual(more, []);
   assert.deepEqual([first?.atMs, second?.atMs], [10_000, 20_000]);
-  assert.deepEqual([first?.recordsPerS, first?.writtenBytesPerS], [
-    100,
-    10_000,
-  ]);
+  assert.deepEqual(
+    [first?.recordsPerS, first?.writtenBytesPerS],
+    [100, 10_000],
+  );
   assert.equal(first?.commitP99Ms, 10);
   assert.equal(second?.readBytesPerS, 10);
   assert.equal(second?.syncP99Ms, 7);

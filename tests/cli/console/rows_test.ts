@@ -75,9 +75,11 @@ function rowsWithHeaders() {
 }
 
 Deno.test("createFilter() searches the names and values of headers, and passes them to code", () => {
-  const forms = [{ search: "4f2a" }, { search: "trace" }, {
-    code: "headers.Trace === '4F2A'",
-  }];
+  const forms = [
+    { search: "4f2a" },
+    { search: "trace" },
+    { code: "headers.Trace === '4F2A'" },
+  ];
   for (const form of forms) {
     const filter = createFilter({ search: "", code: "", ...form });
     assert.deepEqual(rowsWithHeaders().map(filter), [true, false]);

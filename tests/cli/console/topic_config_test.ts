@@ -7,10 +7,12 @@ import {
 } from "../../../cli/console/ui/topic_dialogs.ts";
 
 Deno.test("toConfigForm() shows Kafka's limits in the units of the command line", () => {
-  const cases = [["604800000", "7d"], ["-1", "none"], [
-    "9223372036854775807",
-    "none",
-  ], ["0", "1ms"]] as const;
+  const cases = [
+    ["604800000", "7d"],
+    ["-1", "none"],
+    ["9223372036854775807", "none"],
+    ["0", "1ms"],
+  ] as const;
   for (const [value, text] of cases) {
     assert.equal(toConfigForm({ "retention.ms": value }).retention.age, text);
   }

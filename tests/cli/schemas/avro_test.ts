@@ -527,9 +527,11 @@ Deno.test("compileAvro() encodes decoded JSON to the same bytes", async () => {
     fc.tuple(
       fc.constant(branches.map(({ schema }) => schema)),
       fc.array(
-        fc.oneof(...branches.map(({ payloads }, index) =>
-          payloads.map((hex) => varint(index) + hex)
-        )),
+        fc.oneof(
+          ...branches.map(({ payloads }, index) =>
+            payloads.map((hex) => varint(index) + hex)
+          ),
+        ),
         { minLength: 10 },
       ),
     )

@@ -123,10 +123,10 @@ Deno.test("compileJsonSchema() resolves only the references of the registry", ()
   };
   const rows: [object, Record<string, unknown>][] = [
     [{ $ref: "address.json" }, { "zip.json": zip, "address.json": address }],
-    [{ $ref: "a/address.json" }, {
-      "zip.json": zip,
-      "a/address.json": address,
-    }],
+    [
+      { $ref: "a/address.json" },
+      { "zip.json": zip, "a/address.json": address },
+    ],
     [
       {
         $id: "https://shop.invalid/v1/order.json",
@@ -195,11 +195,13 @@ Deno.test("compileJsonSchema() matches patterns as ECMAScript does", () => {
     for (const text of texts) {
       const json = JSON.stringify(text);
       if (new RegExp(pattern, "u").test(text)) assert.equal(encode(json), json);
-      else {assert.throws(
+      else {
+        assert.throws(
           () => encode(json),
           /does not match/,
           `${pattern} ${json}`,
-        );}
+        );
+      }
     }
   }
 });
@@ -267,11 +269,13 @@ Deno.test("compileJsonSchema() compares integers beyond 2^53 exactly", () => {
     const compiled = compileJsonSchema({ text, references: [] });
     const encode = () => compiled.createEncoder().encode(json);
     if (isValid) assert.doesNotThrow(encode, `${text} ${json}`);
-    else {assert.throws(
+    else {
+      assert.throws(
         encode,
         /duplicate|^\S+ -?\d+ does not satisfy/,
         `${text} ${json}`,
-      );}
+      );
+    }
   }
   const { decode, encode } = compile({ multipleOf: 3 });
   assert.equal(decode("9007199254740993"), "9007199254740993");
@@ -283,9 +287,10 @@ Deno.test("compileJsonSchema() decodes, but does not encode, with a schema that 
   const newer = { $schema: "https://json-schema.org/draft/2020-12/schema" };
   const schemas = [
     compile({ $ref: $schema }),
-    compile({ $schema, allOf: [{ $ref: "newer.json" }] }, {
-      "newer.json": newer,
-    }),
+    compile(
+      { $schema, allOf: [{ $ref: "newer.json" }] },
+      { "newer.json": newer },
+    ),
     compile({ $ref: "#" }),
   ];
   for (const { decode, encode } of schemas) {

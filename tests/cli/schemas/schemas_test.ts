@@ -413,9 +413,10 @@ Deno.test("openSchemas() refuses invalid options without quoting a secret", () =
 Deno.test("decode() continues after a GUID that the registry cannot look up", async () => {
   await using test = setUp();
   test.registry.failure = ({ url }) =>
-    Response.json({ error_code: url.includes("/guids/") ? 404 : 40401 }, {
-      status: 404,
-    });
+    Response.json(
+      { error_code: url.includes("/guids/") ? 404 : 40401 },
+      { status: 404 },
+    );
   const guid = Uint8Array.fromHex(`01${test.first.guid.replaceAll("-", "")}`);
   const result = await test.schemas.decode({
     ...VALUES,
@@ -549,9 +550,11 @@ Deno.test("findEncoder() resolves references and checks in the context of its sc
   const { id } = registry.register(":.eu:orders-value", '["null","E"]', {
     references: [{ name: "E", subject: "types", version: 1 }],
   });
-  const selectors = [{ subject: ":.eu:orders-value" }, {
-    subject: "orders-value",
-  }, { id }];
+  const selectors = [
+    { subject: ":.eu:orders-value" },
+    { subject: "orders-value" },
+    { id },
+  ];
   for (const selector of selectors) {
     const encoder = (await schemas.findEncoder(selector))!;
     assert.deepEqual(encoder.encode('"EU"'), frame(id, [2, 2]));

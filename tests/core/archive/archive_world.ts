@@ -232,16 +232,19 @@ export class ArchiveWorld {
     options: Partial<ArchiveRestoreOptions> = {},
   ) {
     const { time, random } = this;
-    return restoreFromArchive({ disk, clock: time, scheduler: time, random }, {
-      store: this.bucket.open("restore"),
-      clusterId: CLUSTER,
-      address: ADDRESS,
-      compression: SYNC_COMPRESSION,
-      target: { kind: "latest" },
-      directory: "/data",
-      replica: { nodeId },
-      ...options,
-    });
+    return restoreFromArchive(
+      { disk, clock: time, scheduler: time, random },
+      {
+        store: this.bucket.open("restore"),
+        clusterId: CLUSTER,
+        address: ADDRESS,
+        compression: SYNC_COMPRESSION,
+        target: { kind: "latest" },
+        directory: "/data",
+        replica: { nodeId },
+        ...options,
+      },
+    );
   }
 
   /** Runs `startRestore` to its end. */

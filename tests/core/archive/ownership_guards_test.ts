@@ -39,12 +39,18 @@ Deno.test("verifyArchive() on a follower reports a head of another history", asy
     readOwner({ store, clusterId: CLUSTER }),
   );
   const entry = { ...head.entry, term: head.entry.term + 1 };
-  await time.settled(writeHead(store, { ...head, entry }, {
-    prefix: CLUSTER,
-    sequence: objects.heads.at(-1)!.sequence + 1,
-    isConditional: true,
-    random,
-  }));
+  await time.settled(
+    writeHead(
+      store,
+      { ...head, entry },
+      {
+        prefix: CLUSTER,
+        sequence: objects.heads.at(-1)!.sequence + 1,
+        isConditional: true,
+        random,
+      },
+    ),
+  );
   assert.deepEqual(await verify(), ["foreign"]);
 });
 

@@ -485,7 +485,7 @@ Deno.test("a replaced leader does not take its successor for a copy", async () =
   await time.settled(old.replica.transferLeadership(successor!.id));
   await time.until(() =>
     successor!.replica.archiveStatus.backedUpIndex >
-      old.replica.status().lastIndex
+    old.replica.status().lastIndex
   );
   await time.run(20);
   assert.ok(old.replica.isLeader);

@@ -27,11 +27,14 @@ Deno.test("StreamBases keeps its layout, and the latest base of a stream that ne
   assert.deepEqual([...bytes], [3, 5, 1, 7]);
   const decoded = new StreamBases(LOGS);
   Array.from(decoded.read(bytes));
-  assert.deepEqual([...decoded.values()], [{
-    logId: 3,
-    startOffset: 5,
-    state: Uint8Array.of(7),
-  }]);
+  assert.deepEqual(
+    [...decoded.values()],
+    [{
+      logId: 3,
+      startOffset: 5,
+      state: Uint8Array.of(7),
+    }],
+  );
 });
 
 Deno.test("StreamBases stops deltas at 8 MiB, and rejects new bases at 16 MiB", () => {

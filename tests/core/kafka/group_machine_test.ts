@@ -257,10 +257,10 @@ Deno.test("join() and sync() copy the bytes that they keep", () => {
   });
   group.sync(leader!, () => view);
   const { metadata, assignment } = group.machine.describe().members[0]!;
-  assert.deepEqual([metadata.buffer.byteLength, assignment.buffer.byteLength], [
-    2,
-    2,
-  ]);
+  assert.deepEqual(
+    [metadata.buffer.byteLength, assignment.buffer.byteLength],
+    [2, 2],
+  );
 });
 
 Deno.test("join() rebalances for the leader or for new metadata, but not for a repeated join", () => {
@@ -378,9 +378,12 @@ Deno.test("tick() removes a member that never syncs, although its session is ali
     group.advance(REBALANCE_MS - 1);
     assert.deepEqual(group.memberIds.length, 2);
     group.advance(1);
-    assert.deepEqual([group.state, group.memberIds], ["PreparingRebalance", [
-      active.memberId,
-    ]]);
+    assert.deepEqual(
+      [group.state, group.memberIds],
+      ["PreparingRebalance", [
+        active.memberId,
+      ]],
+    );
   }
 });
 
@@ -390,10 +393,13 @@ Deno.test("tick() removes a dynamic member that misses a rebalance, but keeps a 
   const reply = group.join();
   group.advance(REBALANCE_MS);
   const { memberId, leaderId } = joined(reply);
-  assert.deepEqual([leaderId, group.memberIds], [memberId, [
-    absent!.memberId,
-    memberId,
-  ]]);
+  assert.deepEqual(
+    [leaderId, group.memberIds],
+    [memberId, [
+      absent!.memberId,
+      memberId,
+    ]],
+  );
 });
 
 Deno.test("tick() repeats the failed store of an empty group", () => {
@@ -424,10 +430,10 @@ Deno.test("checkCommit() admits members except while assignments are pending, an
     "illegal_generation",
   );
   group.join();
-  assert.deepEqual([group.state, check(claim(member!))], [
-    "PreparingRebalance",
-    undefined,
-  ]);
+  assert.deepEqual(
+    [group.state, check(claim(member!))],
+    ["PreparingRebalance", undefined],
+  );
 });
 
 Deno.test("leave() removes members by member ID or instance ID", () => {

@@ -14,11 +14,10 @@ Deno.test("LruCache evicts the least recently used value and releases each value
   cache.get(1);
   cache.set(3, "c");
   assert.deepEqual(released, ["b"]);
-  assert.deepEqual([cache.get(1), cache.get(2), cache.get(3)], [
-    "a",
-    undefined,
-    "c",
-  ]);
+  assert.deepEqual(
+    [cache.get(1), cache.get(2), cache.get(3)],
+    ["a", undefined, "c"],
+  );
   cache.set(1, "d");
   cache.delete(9);
   cache.clear();

@@ -318,8 +318,8 @@ Deno.test("truncateFrom() keeps each log's earlier records", async () => {
   assert.equal(readValues(log, 500, id(11)).at(-1), "again");
   await log.close();
   const { log: reopened } = await openLog(disk, { segmentBytesMax: 60_000 });
-  assert.deepEqual([countRecords(reopened, 10), countRecords(reopened, 11)], [
-    51,
-    51,
-  ]);
+  assert.deepEqual(
+    [countRecords(reopened, 10), countRecords(reopened, 11)],
+    [51, 51],
+  );
 });

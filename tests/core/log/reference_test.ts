@@ -126,10 +126,10 @@ Deno.test("TestLog/init with existing segments", async () => {
   assert.deepEqual([getLowestOffset(log), getNextOffset(log)], [0, 3]);
   await log.close();
   const { log: reopened } = await openLog(disk);
-  assert.deepEqual([getLowestOffset(reopened), getNextOffset(reopened)], [
-    0,
-    3,
-  ]);
+  assert.deepEqual(
+    [getLowestOffset(reopened), getNextOffset(reopened)],
+    [0, 3],
+  );
   appendEntries(reopened, [[HELLO]]);
   assert.equal(getNextOffset(reopened), 4);
 });

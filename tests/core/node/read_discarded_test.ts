@@ -27,14 +27,17 @@ const DIRECTORY = "/data/default";
 
 Deno.test("readDiscardedEntries() applies the outcomes of Kafka transactions", async () => {
   const { disk } = await loseEntries(runTransactions, { firstLost: "plain" });
-  assert.deepEqual([...describeSaved(disk)], [
-    "plain",
-    "credit: partial",
-    "rolled back: aborted",
-    "first half",
-    "unfinished: open",
-    "second half",
-  ]);
+  assert.deepEqual(
+    [...describeSaved(disk)],
+    [
+      "plain",
+      "credit: partial",
+      "rolled back: aborted",
+      "first half",
+      "unfinished: open",
+      "second half",
+    ],
+  );
 });
 
 Deno.test("readDiscardedEntries() withholds the records of producers if a file has no outcomes, or is damaged", async () => {
@@ -90,13 +93,16 @@ Deno.test("readDiscardedEntries() withholds atomic writes that the cluster has k
     }
   }, { firstLost: "debit 1", firstUnwritten: "credit 3" });
   assert.deepEqual(kept, ["debit 1"]);
-  assert.deepEqual([...describeSaved(disk)], [
-    "debit 1: kept",
-    "credit 1: kept",
-    "debit 2",
-    "credit 2",
-    "debit 3: partial",
-  ]);
+  assert.deepEqual(
+    [...describeSaved(disk)],
+    [
+      "debit 1: kept",
+      "credit 1: kept",
+      "debit 2",
+      "credit 2",
+      "debit 3: partial",
+    ],
+  );
 });
 
 Deno.test("markTransactions() does not pass off the records after damage as committed", async () => {

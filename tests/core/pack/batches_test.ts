@@ -101,10 +101,10 @@ Deno.test("PackReader.read() returns the records of batches for any range and si
         const { baseOffset, count, buffer, appendTimeMs } = await whenWarm(() =>
           reader.read(extent, request)
         );
-        assert.deepEqual([baseOffset, appendTimeMs], [
-          offset,
-          1_000 + (offset >> 2),
-        ]);
+        assert.deepEqual(
+          [baseOffset, appendTimeMs],
+          [offset, 1_000 + (offset >> 2)],
+        );
         assert.ok(count > 0 && offset + count <= endOffset);
         assert.ok(count === 1 || buffer.length - 3 <= bytesMax);
         assert.deepEqual(

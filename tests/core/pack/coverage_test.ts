@@ -114,11 +114,14 @@ Deno.test("checkCoverage() rejects a manifest that lists readable records as los
   const next = await fixture.build(async (writer) => {
     const { manifest, starts } = fixture;
     const reader = fixture.createReader();
-    const { removed } = await salvagePacks({
-      packs: new Set(manifest.packs.values()),
-      getReaders: () => [],
-      nextName: () => "000000000001-000000ff-00000000",
-    }, { manifest, starts, reader, writer, pause: NO_PAUSE });
+    const { removed } = await salvagePacks(
+      {
+        packs: new Set(manifest.packs.values()),
+        getReaders: () => [],
+        nextName: () => "000000000001-000000ff-00000000",
+      },
+      { manifest, starts, reader, writer, pause: NO_PAUSE },
+    );
     return removed;
   });
   await assert.rejects(check(fixture, next, []), {

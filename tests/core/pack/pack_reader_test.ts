@@ -47,9 +47,9 @@ async function readAll(
     for (
       const [n, { value }] of decodeRecords(batch.buffer.subarray(3)).entries()
     ) {
-      timeMs = batch.laterTimes.find(({ first }) =>
-        first === n
-      )?.appendTimeMs ?? timeMs;
+      timeMs =
+        batch.laterTimes.find(({ first }) => first === n)?.appendTimeMs ??
+          timeMs;
       next = batch.baseOffset + (batch.offsetDeltas?.[n] ?? n) + 1;
       records.push([next - 1, new TextDecoder().decode(value), timeMs]);
     }

@@ -40,12 +40,15 @@ const envelopes = fc.record({
 const votes = fc.constantFrom<Vote>("granted", "refused", "doubtful");
 
 const configurations = fc.uniqueArray(
-  fc.record({
-    id: fc.string({ minLength: 1, maxLength: 8 }),
-    name: texts,
-    address: texts,
-    role: fc.constantFrom("voter" as const, "learner" as const),
-  }, { noNullPrototype: true }),
+  fc.record(
+    {
+      id: fc.string({ minLength: 1, maxLength: 8 }),
+      name: texts,
+      address: texts,
+      role: fc.constantFrom("voter" as const, "learner" as const),
+    },
+    { noNullPrototype: true },
+  ),
   { selector: (member) => member.id, maxLength: 5 },
 ).map(makeConfiguration);
 

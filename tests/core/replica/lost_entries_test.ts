@@ -13,9 +13,10 @@ import {
 const IDS = ["a", "b", "c"];
 /** A random source that makes a crash lose all unsynced writes. */
 const LOSE_UNSYNCED = { nextU32: () => 0 };
-const WEAK_POLICIES = [{ kind: "interval", intervalMs: 1_000 }, {
-  kind: "never",
-}] as const;
+const WEAK_POLICIES = [
+  { kind: "interval", intervalMs: 1_000 },
+  { kind: "never" },
+] as const;
 
 for (const fsync of WEAK_POLICIES) {
   Deno.test(`fsync ${fsync.kind}: the leader detects a follower that lost entries and replicates them again`, async () => {

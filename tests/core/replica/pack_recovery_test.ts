@@ -57,10 +57,10 @@ for (const [name, lose] of Object.entries(LOSSES)) {
     const replica = await world.open(follower.id);
     await world.time.run(10_000);
     assert.deepEqual(await world.readValues(replica), VALUES);
-    assert.deepEqual([replica.stats.gap, replica.packStatus.damagedPacks], [
-      undefined,
-      [],
-    ]);
+    assert.deepEqual(
+      [replica.stats.gap, replica.packStatus.damagedPacks],
+      [undefined, []],
+    );
     await world.stopAll();
   });
 

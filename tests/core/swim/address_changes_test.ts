@@ -56,10 +56,11 @@ Deno.test("a long-running node reports a conflict with another node that has its
   const node = startNode({ node_id: "a" });
   node.advance(30_000);
   for (
-    const [incarnation, expectedIncarnation] of [[7, 8], [9, 8], [
-      11,
-      8,
-    ]] as const
+    const [incarnation, expectedIncarnation] of [
+      [7, 8],
+      [9, 8],
+      [11, 8],
+    ] as const
   ) {
     node.takeOutput();
     node.receiveClaim("a", alive(incarnation), NEW, { node_id: "a" });

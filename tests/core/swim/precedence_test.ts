@@ -10,10 +10,13 @@ import { SeededRandom } from "../../sim/world/random.ts";
 import { fc } from "../../support/property.ts";
 import { ScriptedNode } from "./scripted_node.ts";
 
-const claim: fc.Arbitrary<Claim> = fc.record({
-  status: fc.constantFrom("alive", "suspect", "dead", "left"),
-  incarnation: fc.nat(5),
-}, { noNullPrototype: true });
+const claim: fc.Arbitrary<Claim> = fc.record(
+  {
+    status: fc.constantFrom("alive", "suspect", "dead", "left"),
+    incarnation: fc.nat(5),
+  },
+  { noNullPrototype: true },
+);
 
 function join(a: Claim, b: Claim): Claim {
   return compareClaims(a, b) >= 0 ? a : b;

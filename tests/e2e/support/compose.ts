@@ -106,10 +106,11 @@ export class Compose implements AsyncDisposable {
       args: service.command,
       env: service.environment,
       user: service.user && Number(service.user),
-      volumes: [...volumes, { from: shm, to: "/dev/shm" }, {
-        from: this.#writeHosts(),
-        to: "/etc/hosts",
-      }],
+      volumes: [
+        ...volumes,
+        { from: shm, to: "/dev/shm" },
+        { from: this.#writeHosts(), to: "/etc/hosts" },
+      ],
     };
     const container = new Running(image.start(options));
     const processes = [container];

@@ -12,10 +12,11 @@ const RECORDS = [
     key_base64: "/wA=",
     value_base64: "AP/+",
     timestamp_ms: 1_700_000_000_000,
-    headers: [{ name: "a", value_base64: "gA==" }, { name: "a", value: "" }, {
-      name: "b",
-      is_null: true,
-    }],
+    headers: [
+      { name: "a", value_base64: "gA==" },
+      { name: "a", value: "" },
+      { name: "b", is_null: true },
+    ],
   },
 ];
 

@@ -122,9 +122,10 @@ function listChildren(value: Message): Map<string, Message> {
   }
   const children = new Map<string, Message>();
   for (const [index, child] of value.entries()) {
-    let key = KEYS.map((field) =>
-      child[field]
-    ).find((key) => key !== undefined && key !== null) ?? index;
+    let key =
+      KEYS.map((field) => child[field]).find((key) =>
+        key !== undefined && key !== null
+      ) ?? index;
     while (children.has(`[${key}]`)) {
       key += " again";
     }

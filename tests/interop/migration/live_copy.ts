@@ -193,10 +193,10 @@ export async function compareSides({ source, target }: Migration) {
   assert.ok(records["compacted/0"].some(({ value }) => value === null));
   assert.ok(records["compacted/0"].length < ends["compacted/0"] / 1.5);
   assert.deepEqual([records["trimmed/2"], ends["trimmed/2"]], [[], 200]);
-  assert.deepEqual([records["transactions/2"], ends["transactions/2"]], [
-    [],
-    2,
-  ]);
+  assert.deepEqual(
+    [records["transactions/2"], ends["transactions/2"]],
+    [[], 2],
+  );
   assert.deepEqual(
     ["held/0", "held/1"].map((name) => records[name].map((it) => it.offset)),
     [[0, 1, 2], [0, 2]],

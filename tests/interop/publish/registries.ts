@@ -160,6 +160,6 @@ export function installFakeGh(shell: Shell): void {
 async function untilListening(shell: Shell, address: string): Promise<void> {
   const isListening = async () =>
     (await shell.attempt(`: </dev/tcp/${address.replace(":", "/")}`)).code ===
-      0;
+    0;
   await until(`${address} listens`, isListening, START_TIMEOUT_MS);
 }

@@ -48,11 +48,14 @@ await client.transform({
   }
   console.log("prepared");
   await lines.next();
-  return [{ topic: `${bank}-ledger`, records: ledger }, {
-    log: `${bank}-balances`,
-    records: Array.from(
-      balances,
-      ([key, balance]) => ({ key, value: `${balance}` }),
-    ),
-  }];
+  return [
+    { topic: `${bank}-ledger`, records: ledger },
+    {
+      log: `${bank}-balances`,
+      records: Array.from(
+        balances,
+        ([key, balance]) => ({ key, value: `${balance}` }),
+      ),
+    },
+  ];
 });

@@ -141,10 +141,10 @@ Deno.test("a Kafka client discovers the broker", (t) =>
         key: "t",
         keyType: 1,
       });
-      assert.deepEqual([response.errorCode, response.port], [
-        0,
-        agent.kafkaPort,
-      ]);
+      assert.deepEqual(
+        [response.errorCode, response.port],
+        [0, agent.kafkaPort],
+      );
     });
     await t.step("metrics count the requests of each API", async () => {
       const text =
@@ -161,10 +161,11 @@ Deno.test("a Kafka client discovers the broker", (t) =>
 Deno.test("bad input closes only its Kafka connection, and is logged", () =>
   withInsecureAgent({}, async ({ agent, lines }) => {
     await using bystander = await KafkaClient.connect(agent.kafkaPort);
-    const truncated = encodeRequest(FIND_COORDINATOR, {
-      version: 0,
-      clientId: "cut",
-    }, { key: "g" }).subarray(0, -1);
+    const truncated = encodeRequest(
+      FIND_COORDINATOR,
+      { version: 0, clientId: "cut" },
+      { key: "g" },
+    ).subarray(0, -1);
     const rows: [(client: KafkaClient) => unknown, RegExp][] = [
       [
         (client) => client.send({ ...API_VERSIONS, key: 999 }, 0, {}),

@@ -360,13 +360,16 @@ Deno.test("Producer.send() acknowledges the batches before a request that is too
   );
   const rejected = { code: "too_large", outcome: "not_done" };
   const stored = await settle(readValues(client, "default"));
-  assert.deepEqual([stored, ...outcomes], [
-    ["a", "b"],
-    { result: { partition: 0, offset: 0, count: 1 } },
-    { result: { partition: 0, offset: 1, count: 1 } },
-    rejected,
-    rejected,
-  ]);
+  assert.deepEqual(
+    [stored, ...outcomes],
+    [
+      ["a", "b"],
+      { result: { partition: 0, offset: 0, count: 1 } },
+      { result: { partition: 0, offset: 1, count: 1 } },
+      rejected,
+      rejected,
+    ],
+  );
 });
 
 Deno.test("TopicClient.produce() fails only the call without a key after an unknown outcome", async () => {

@@ -15,10 +15,10 @@ function setUp() {
     return certificateFiles(directory, "root-client");
   });
   let nowMs = Date.now();
-  const source = new CredentialSource({ tls }, {
-    wallMs: () => nowMs,
-    monotonicMs: () => nowMs,
-  });
+  const source = new CredentialSource(
+    { tls },
+    { wallMs: () => nowMs, monotonicMs: () => nowMs },
+  );
   return {
     source,
     directory: `${root}/10`,
@@ -41,9 +41,13 @@ Deno.test("CredentialSource keeps the previous certificate until a rotation is c
   using files = setUp();
   const previous = await files.connectAfter(0);
   for (
-    const [name, length] of [["certFile", 0], ["certFile", 200], ["certFile"], [
-      "caFile",
-    ], ["keyFile", 50]]
+    const [name, length] of [
+      ["certFile", 0],
+      ["certFile", 200],
+      ["certFile"],
+      ["caFile"],
+      ["keyFile", 50],
+    ]
   ) {
     files.renew(name, length);
     const { cert, key } = await files.connectAfter(1_000);

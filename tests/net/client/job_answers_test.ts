@@ -320,10 +320,11 @@ Deno.test("jobs without a result keep their endings and attempts through resets"
     await runFor(world, 3_000);
     await settle(Promise.all([worker.close(), running]));
   };
-  await run([{ id: "a", data: 0 }, { id: "b", data: 1, delayMs: HOUR_MS }, {
-    id: "c",
-    data: 2,
-  }]);
+  await run([
+    { id: "a", data: 0 },
+    { id: "b", data: 1, delayMs: HOUR_MS },
+    { id: "c", data: 2 },
+  ]);
   assert.equal((await settle(queue.get("a"))).attempts, 3);
   await settle(queue.add(3, { id: "d" }));
   await reset();
@@ -447,11 +448,10 @@ Deno.test("a job keeps its attempts through a reset, and its time through a retr
   const name = { log: "mail", queue: "workers" };
   const queue = client.queue("mail", { retryMs: HOUR_MS });
   await settle(
-    queue.addBulk([{ id: "failed", data: 0 }, {
-      id: "retried",
-      data: 1,
-      delayMs: HOUR_MS,
-    }]),
+    queue.addBulk([
+      { id: "failed", data: 0 },
+      { id: "retried", data: 1, delayMs: HOUR_MS },
+    ]),
   );
   const worker = queue.work(() => Promise.reject(new Error("busy")), {
     worker: "w",

@@ -16,11 +16,14 @@ const CALLS = listCalls();
 const SOURCE = new URL("../../../net/client/", import.meta.url);
 
 function createJob(client?: api.ProglogClient) {
-  return new OpenJob({ offset: 0n }, {
-    sendResult: (job) => job.onConfirmed(),
-    transact: (_, { appends }) => client.transact({ appends }),
-    onEnd: () => {},
-  }).view;
+  return new OpenJob(
+    { offset: 0n },
+    {
+      sendResult: (job) => job.onConfirmed(),
+      transact: (_, { appends }) => client.transact({ appends }),
+      onEnd: () => {},
+    },
+  ).view;
 }
 
 function listMethods(object: object): string[] {

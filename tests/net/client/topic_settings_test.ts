@@ -21,9 +21,11 @@ const HISTORIES: TopicSettings[][] = [
   [{ retentionMs: Infinity, retentionBytes: Infinity }],
   [{ retentionMs: 9e6, compact: true }, { retentionMs: Infinity }],
   [{ retentionMs: 9e6 }, { compact: true }],
-  [{ compact: true, tombstoneAgeMs: 9e8 }, { retentionBytes: 9e9 }, {
-    compactLagMs: 5,
-  }],
+  [
+    { compact: true, tombstoneAgeMs: 9e8 },
+    { retentionBytes: 9e9 },
+    { compactLagMs: 5 },
+  ],
   [{ compact: true }, { compact: false }],
 ];
 

@@ -161,10 +161,10 @@ Deno.test("Job.done() appends only for the holder of an open job", () =>
         job.done({ appends }),
         complete("holder"),
       ]);
-      assert.deepEqual([first.status, second.reason?.code], [
-        "fulfilled",
-        "fenced",
-      ]);
+      assert.deepEqual(
+        [first.status, second.reason?.code],
+        ["fulfilled", "fenced"],
+      );
       await assert.rejects(job.done({ appends }), /already has a result/);
       break;
     }

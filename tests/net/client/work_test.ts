@@ -223,9 +223,10 @@ Deno.test("queues.list() counts open and failed jobs, which retry() and discard(
     assert.ok(info);
     assert.deepEqual(others, []);
     const { open, running, failed, dead, workers, oldest } = info;
-    assert.deepEqual({ open, running, failed, dead, workers }, {
-      ...{ open: 2, running: 0, failed: 2, dead: 0, workers: 0 },
-    });
+    assert.deepEqual(
+      { open, running, failed, dead, workers },
+      { ...{ open: 2, running: 0, failed: 2, dead: 0, workers: 0 } },
+    );
     assert.deepEqual([oldest?.offset, oldest?.attempts], [0, 1]);
     const job = { log: LOG, queue: "mail" };
     await queues.retry({ ...job, offset: 0 });

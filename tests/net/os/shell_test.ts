@@ -138,12 +138,12 @@ Deno.test("runShell() returns when the shell exits, and keeps relaying a backgro
       `echo late >&2; touch ${path("end")}) <&3 & echo reason >&2; exit 3`;
     const { stdout, stderr } = await spawnProgram(`
       const result = await run(${
-      JSON.stringify(command)
-    }, { input: new Uint8Array(1e6) });
+        JSON.stringify(command)
+      }, { input: new Uint8Array(1e6) });
       console.log(String(result.code), result.lastErrorLine);
       await run("touch ${path("go")}; until test -e ${
-      path("end")
-    }; do sleep 0.02; done");
+        path("end")
+      }; do sleep 0.02; done");
     `).output();
     const text = new TextDecoder();
     assert.equal(text.decode(stdout), "3 reason\n");

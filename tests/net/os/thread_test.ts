@@ -7,10 +7,13 @@ async function runThread(url: URL, bytes = new Uint8Array(0)) {
   const { promise, resolve } = Promise.withResolvers<
     { message?: unknown; reason?: string }
   >();
-  const thread = startThread({ url, name: "test" }, {
-    onMessage: (message) => resolve({ message }),
-    onExit: (reason) => resolve({ reason }),
-  });
+  const thread = startThread(
+    { url, name: "test" },
+    {
+      onMessage: (message) => resolve({ message }),
+      onExit: (reason) => resolve({ reason }),
+    },
+  );
   thread.send(bytes, [bytes.buffer]);
   return await promise.finally(() => thread.terminate());
 }

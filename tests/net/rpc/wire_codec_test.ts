@@ -24,10 +24,10 @@ const producerId = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
 
 /** Returns an arbitrary message in which the `optional` fields may be missing. */
 function message(required, optional = {}) {
-  return fc.record({ ...required, ...optional }, {
-    requiredKeys: Object.keys(required),
-    noNullPrototype: true,
-  });
+  return fc.record(
+    { ...required, ...optional },
+    { requiredKeys: Object.keys(required), noNullPrototype: true },
+  );
 }
 
 function listOf(item) {
@@ -36,13 +36,16 @@ function listOf(item) {
 
 Deno.test("WireCodec agrees with the generated code on a topic's Produce request", async () => {
   const codec = new WireCodec(ProduceToTopicRequestSchema);
-  const request = message({
-    topic: name,
-    producerId,
-    sequence: uint64,
-    partitionCount: uint32,
-    expectId: uint32,
-  }, { partition: uint32 });
+  const request = message(
+    {
+      topic: name,
+      producerId,
+      sequence: uint64,
+      partitionCount: uint32,
+      expectId: uint32,
+    },
+    { partition: uint32 },
+  );
   await fc.assert(fc.property(request, (fields) => {
     const bytes = encode(ProduceToTopicRequestSchema, {
       ...fields,
@@ -59,43 +62,49 @@ Deno.test("WireCodec agrees with the generated code on a Transact request", asyn
     { key: fc.uint8Array({ minLength: 1 }), absent: fc.boolean() },
     { offset: uint64, partition: uint32 },
   );
-  const request = message({
-    appends: listOf(message(
-      {
-        log: name,
-        topic: name,
-        expectLogId: uint32,
-        expectKeys: listOf(condition),
-        newJobs: listOf(
-          message({
-            id: name,
-            delayMs: uint64,
-            replace: fc.boolean(),
-            token: producerId,
-            queue: name,
-          }, { dueMs: uint64 }),
-        ),
-      },
-      { expectNextOffset: uint64 },
-    )),
-    commits: listOf(message(
-      { log: name, cursor: name, nextOffset: uint64, epoch: uint64 },
-      { from: uint64 },
-    )),
-    jobs: listOf(message(
-      {
-        log: name,
-        queue: name,
-        worker: name,
-        offset: uint64,
-        epoch: uint64,
-        appendTimeMs: uint64,
-      },
-      { result: fc.uint8Array() },
-    )),
-    producerId,
-    sequence: uint64,
-  }, { idempotencyKey: name, idempotencyTtlMs: uint64 });
+  const request = message(
+    {
+      appends: listOf(message(
+        {
+          log: name,
+          topic: name,
+          expectLogId: uint32,
+          expectKeys: listOf(condition),
+          newJobs: listOf(
+            message(
+              {
+                id: name,
+                delayMs: uint64,
+                replace: fc.boolean(),
+                token: producerId,
+                queue: name,
+              },
+              { dueMs: uint64 },
+            ),
+          ),
+        },
+        { expectNextOffset: uint64 },
+      )),
+      commits: listOf(message(
+        { log: name, cursor: name, nextOffset: uint64, epoch: uint64 },
+        { from: uint64 },
+      )),
+      jobs: listOf(message(
+        {
+          log: name,
+          queue: name,
+          worker: name,
+          offset: uint64,
+          epoch: uint64,
+          appendTimeMs: uint64,
+        },
+        { result: fc.uint8Array() },
+      )),
+      producerId,
+      sequence: uint64,
+    },
+    { idempotencyKey: name, idempotencyTtlMs: uint64 },
+  );
   await fc.assert(fc.property(request, (fields) => {
     const withRecords = (records, jobRecord) => ({
       ...fields,

@@ -109,10 +109,10 @@ Deno.test("a follower by key receives later matches, and fails if the log is del
     await client.produce([{ key: "bob", value: "1" }], { log: "users" });
     const records = client.records({ log: "users", key: "anna", follow: true });
     const first = records.next();
-    await client.produce([{ key: "bob", value: "2" }, {
-      key: "anna",
-      value: "3",
-    }], { log: "users" });
+    await client.produce([
+      { key: "bob", value: "2" },
+      { key: "anna", value: "3" },
+    ], { log: "users" });
     assert.equal((await first).value.offset, 2);
     const failure = assert.rejects(records.next(), { code: "not_found" });
     await client.logs.delete("users");
@@ -121,10 +121,11 @@ Deno.test("a follower by key receives later matches, and fails if the log is del
 
 Deno.test("the agent sends only matching records, and rejects a key without batches", () =>
   withClient(async (client, address) => {
-    await client.produce([{ key: "a", value: "1" }, { key: "b", value: "2" }, {
-      key: "c",
-      value: "3",
-    }]);
+    await client.produce([
+      { key: "a", value: "1" },
+      { key: "b", value: "2" },
+      { key: "c", value: "3" },
+    ]);
     const post = async (method, request) => {
       const response = await fetch(`http://${address}/log.v1.Log/${method}`, {
         method: "POST",
@@ -140,11 +141,10 @@ Deno.test("the agent sends only matching records, and rejects a key without batc
     const { records, offsetDeltas, resumeOffset } = JSON.parse(
       await post("ConsumeStream", { batchBytesMax: 1_000 }),
     );
-    assert.deepEqual([
-      records.map(({ value }) => atob(value)),
-      offsetDeltas,
-      resumeOffset,
-    ], [["2"], [1], "3"]);
+    assert.deepEqual(
+      [records.map(({ value }) => atob(value)), offsetDeltas, resumeOffset],
+      [["2"], [1], "3"],
+    );
     assert.match(await post("ConsumeStream", {}), /Cannot filter by key/);
     assert.match(
       await post("Consume", { batchBytesMax: 1_000 }),

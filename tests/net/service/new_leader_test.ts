@@ -111,7 +111,7 @@ const CALLS: Record<string, (handlers: Handlers) => Promise<boolean>> = {
   },
   "Logs.Delete": async ({ send }) =>
     (await callUnary(send, Logs.method.delete, { name: LOG })).log?.name ===
-      LOG,
+    LOG,
   "Log.Produce": async ({ send }) => {
     const records = encodeValues(["one"]);
     const request = { log: LOG, records, producerId: 0n, sequence: 0 };
@@ -123,10 +123,10 @@ const CALLS: Record<string, (handlers: Handlers) => Promise<boolean>> = {
   },
   "Consumers.GetCursor": async ({ send }) =>
     (await callUnary(send, Consumers.method.getCursor, CURSOR)).name ===
-      CURSOR.name,
+    CURSOR.name,
   "Consumers.ListCursors": async ({ send }) =>
     (await callUnary(send, Consumers.method.listCursors, {})).cursors.length ===
-      1,
+    1,
   "Consumers.Commit": async ({ send }) => {
     await callUnary(send, Consumers.method.commit, {
       ...CURSOR,

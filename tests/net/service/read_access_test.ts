@@ -41,11 +41,11 @@ Deno.test("checkLogId() reveals the new name of a log only to a caller that may 
     replica: { logs },
   } as unknown as RaftGroup;
   const check = (subject) => () =>
-    checkLogId(group, { name: "a", id: 7 }, {
-      subject,
-      role: "client",
-      address: "test",
-    });
+    checkLogId(
+      group,
+      { name: "a", id: 7 },
+      { subject, role: "client", address: "test" },
+    );
   assert.throws(check("root"), {
     message: 'The topic "a" was renamed to "secret"',
   });

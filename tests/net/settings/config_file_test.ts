@@ -8,10 +8,14 @@ import {
 } from "../../../net/settings/config_file.ts";
 
 Deno.test("parseConfig() reads YAML and JSON", () => {
-  const expected = new Map<string, unknown>([["a", 1], ["b", true], ["c", [
-    "x",
-    "y",
-  ]]]);
+  const expected = new Map<string, unknown>([
+    ["a", 1],
+    ["b", true],
+    ["c", [
+      "x",
+      "y",
+    ]],
+  ]);
   const parseValues = (text: string) => parseConfig(text, "f").values;
   assert.deepEqual(parseValues("a: 1\nb: true\nc: [x, y]\n"), expected);
   assert.deepEqual(parseValues('{"a":1,"b":true,"c":["x","y"]}'), expected);

@@ -74,33 +74,31 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
   const file = { PROGLOG_CONFIG_FILE: `${root}/config.yaml` };
   const rows = {
     "the default": [{}, { addrs: ["127.0.0.1:0"], tls: files("own") }],
-    "a local agent": [{ PROGLOG_RUNTIME_DIR: root }, {
-      addrs: [`127.0.0.1:${address.port}`],
-      tls: files("agent"),
-    }],
-    "variables": [{ PROGLOG_ADDR: "a, b:1", PROGLOG_TLS_CA_FILE: "/ca" }, {
-      addrs: ["a:8400", "b:1"],
-      tls: { ...files("own"), caFile: "/ca" },
-    }],
+    "a local agent": [
+      { PROGLOG_RUNTIME_DIR: root },
+      { addrs: [`127.0.0.1:${address.port}`], tls: files("agent") },
+    ],
+    "variables": [
+      { PROGLOG_ADDR: "a, b:1", PROGLOG_TLS_CA_FILE: "/ca" },
+      { addrs: ["a:8400", "b:1"], tls: { ...files("own"), caFile: "/ca" } },
+    ],
     "the default context": [file, {
       addrs: ["log1:8400", "log2:9400"],
       clusterId: "c1",
       tls: files("own", "alice"),
     }],
-    "another context": [{ ...file, PROGLOG_CONTEXT: "test" }, {
-      addrs: ["127.0.0.1:9400"],
-      clusterId: "c1",
-      tls: undefined,
-    }],
+    "another context": [
+      { ...file, PROGLOG_CONTEXT: "test" },
+      { addrs: ["127.0.0.1:9400"], clusterId: "c1", tls: undefined },
+    ],
     "variables override the file": [
       { ...file, PROGLOG_ADDR: "c", PROGLOG_AS: "bob" },
       { addrs: ["c:8400"], clusterId: "c1", tls: files("own", "bob") },
     ],
-    "a number as a switch": [{ ...file, PROGLOG_CONTEXT: "number" }, {
-      addrs: ["127.0.0.1:9400"],
-      clusterId: "c1",
-      tls: undefined,
-    }],
+    "a number as a switch": [
+      { ...file, PROGLOG_CONTEXT: "number" },
+      { addrs: ["127.0.0.1:9400"], clusterId: "c1", tls: undefined },
+    ],
     "an unexpanded path": [
       { ...file, PROGLOG_CONTEXT: "home" },
       /key tls-ca-file .*~/,

@@ -63,10 +63,12 @@ const CASES: Record<string, (store: MeteredObjectStore) => Promise<void>> = {
     }
     const corrupt = { code: "corrupt" };
     for (
-      const [position = 0, length = 0] of [[0, 101], [99, 2], [100, 1], [
-        500,
-        1,
-      ]]
+      const [position = 0, length = 0] of [
+        [0, 101],
+        [99, 2],
+        [100, 1],
+        [500, 1],
+      ]
     ) {
       await assert.rejects(store.get("a", { position, length }), corrupt);
     }
@@ -115,10 +117,13 @@ const CASES: Record<string, (store: MeteredObjectStore) => Promise<void>> = {
     await store.get("a", { position: 0, length: 4 });
     await assert.rejects(store.get("missing"));
     await assert.rejects(store.get("a", { position: 10, length: 1 }));
-    assert.deepEqual([store.stats.put, store.stats.get], [
-      { requests: 1, retries: 0, failures: 0, bytes: 10 },
-      { requests: 3, retries: 0, failures: 1, bytes: 4 },
-    ]);
+    assert.deepEqual(
+      [store.stats.put, store.stats.get],
+      [
+        { requests: 1, retries: 0, failures: 0, bytes: 10 },
+        { requests: 3, retries: 0, failures: 1, bytes: 4 },
+      ],
+    );
   },
   async "close() rejects current and future requests"(store) {
     const closed = { code: "unavailable", message: /the store is closed/ };

@@ -41,8 +41,10 @@ const FLOWS = {
       assert.equal(form.get("RoleArn"), "arn:aws:iam::1:role/proglog");
       return form.get("WebIdentityToken");
     },
-    format: (id: number, expiration: string) =>
-      `<Credentials><AccessKeyId>id${id}</AccessKeyId>
+    format: (
+      id: number,
+      expiration: string,
+    ) => `<Credentials><AccessKeyId>id${id}</AccessKeyId>
       <SecretAccessKey>secret</SecretAccessKey>
       <SessionToken>session${id}</SessionToken>
       <Expiration>${expiration}</Expiration></Credentials>`,
@@ -274,9 +276,11 @@ Deno.test("S3Store uses the role of an EC2 instance only if it is selected", asy
   });
   assert.equal(metadata.requests.length, 0);
 
-  using selected = openMockStore(s3.url, { ...env, ...STATIC_KEYS }, {
-    usesInstanceRole: true,
-  });
+  using selected = openMockStore(
+    s3.url,
+    { ...env, ...STATIC_KEYS },
+    { usesInstanceRole: true },
+  );
   await selected.get("a");
   assert.equal(s3.requests[0]?.headers["x-amz-security-token"], "session1");
   const roles = "/latest/meta-data/iam/security-credentials/";

@@ -75,9 +75,8 @@ Deno.test("negotiateFormat() chooses OpenMetrics only if the scraper accepts ver
 
 Deno.test("the buckets of a duration histogram range from 0.1 ms to 6.6 s", () => {
   const { bounds } = Histogram.ofSeconds();
-  assert.deepEqual([bounds[0], bounds[3], bounds.at(-1)], [
-    0.0001,
-    0.0008,
-    6.5536,
-  ]);
+  assert.deepEqual(
+    [bounds[0], bounds[3], bounds.at(-1)],
+    [0.0001, 0.0008, 6.5536],
+  );
 });

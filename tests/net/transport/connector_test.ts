@@ -166,14 +166,17 @@ Deno.test("connect() treats a certificate name with a comma as a single name", a
   const certificates = makeTestCertificates();
   const read = (name: string) =>
     Deno.readTextFileSync(join(certificates.directory, name));
-  const made = createCertificate({
-    commonName: "localhost",
-    use: { kind: "leaf", server: true, client: false },
-    hosts: ["evil, IP Address:127.0.0.1", "evil, DNS:localhost"],
-    uris: [],
-    notBeforeMs: Date.now() - 3_600_000,
-    notAfterMs: Date.now() + 3_600_000,
-  }, { certificatePem: read("ca.pem"), keyPem: read("ca-key.pem") });
+  const made = createCertificate(
+    {
+      commonName: "localhost",
+      use: { kind: "leaf", server: true, client: false },
+      hosts: ["evil, IP Address:127.0.0.1", "evil, DNS:localhost"],
+      uris: [],
+      notBeforeMs: Date.now() - 3_600_000,
+      notAfterMs: Date.now() + 3_600_000,
+    },
+    { certificatePem: read("ca.pem"), keyPem: read("ca-key.pem") },
+  );
   const { ca } = certificates.server;
   const server = await startEchoServer({
     tls: { cert: made.certificatePem, key: made.keyPem, ca },

@@ -17,12 +17,10 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
       find: "if (this.#saved === undefined) {",
       replace: "if (this.#saved === undefined || appendedMs > 0) {",
     }],
-    killers: [{ kind: "test", file: CLOCK_TEST }, {
-      kind: "seeds",
-      simulator: "replica",
-      storage: "local",
-      seedsMax: 40,
-    }],
+    killers: [
+      { kind: "test", file: CLOCK_TEST },
+      { kind: "seeds", simulator: "replica", storage: "local", seedsMax: 40 },
+    ],
   },
   mutant("clock_file_is_ignored", CLOCK_TEST, {
     file: CLOCK,

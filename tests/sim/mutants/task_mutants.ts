@@ -100,8 +100,9 @@ export const TASK_MUTANTS: readonly Mutant[] = [
     "    this.#transfers.set(from, { position, atMs });\n",
     "",
   ]),
-  mutant("repair_ignores_slow_peers", ["repair/repairer.ts", STALLS], [
-    "this.#timeoutsMs.get(peer) ?? ",
-    "",
-  ]),
+  mutant(
+    "repair_ignores_slow_peers",
+    ["repair/repairer.ts", STALLS],
+    ["this.#timeoutsMs.get(peer) ?? ", ""],
+  ),
 ];

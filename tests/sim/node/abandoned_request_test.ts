@@ -85,9 +85,11 @@ for (const { to, place } of DELAYS) {
     const connect = () =>
       runUntilSettled(
         world,
-        Promise.all(NAMES.map((name) =>
-          machine.connect({ ...REQUESTS[name], host, subject: "root" })
-        )),
+        Promise.all(
+          NAMES.map((name) =>
+            machine.connect({ ...REQUESTS[name], host, subject: "root" })
+          ),
+        ),
       );
     const listTopics = (prefix: string) =>
       NAMES.filter((name) => leader.replica!.findLog(prefix + name));
@@ -113,11 +115,13 @@ for (const { to, place } of DELAYS) {
     if (place === "a paused process") world.hosts.get(host)!.pause();
     else if (place === "the client's link") {
       world.network.split({ from: ["client"], to: [host], ways: "one" });
-    } else {world.network.split({
+    } else {
+      world.network.split({
         from: [host],
         to: [leader.name],
         ways: "one",
-      });}
+      });
+    }
     await send(sockets, "late-");
     world.hosts.get(host)!.resume();
     world.network.heal();

@@ -198,17 +198,17 @@ Deno.test("Metadata omits a killed node at once, and KafkaJS must refresh it onc
   world.hosts.get(b.name)!.crash();
   await runFor(world, 500);
   assert.equal(await countBrokers(), 2);
-  assert.deepEqual([await add(), await add()], [
-    COORDINATOR_LOAD_IN_PROGRESS,
-    0,
-  ]);
+  assert.deepEqual(
+    [await add(), await add()],
+    [COORDINATOR_LOAD_IN_PROGRESS, 0],
+  );
   world.hosts.get(b.name)!.start();
   await runFor(world, 2_000);
   assert.equal(await countBrokers(), 3);
-  assert.deepEqual([await add(), await add()], [
-    COORDINATOR_LOAD_IN_PROGRESS,
-    0,
-  ]);
+  assert.deepEqual(
+    [await add(), await add()],
+    [COORDINATOR_LOAD_IN_PROGRESS, 0],
+  );
 });
 
 Deno.test("a new leader makes KafkaJS consumers rejoin only if a node has stopped", async () => {

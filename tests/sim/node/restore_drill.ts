@@ -146,12 +146,15 @@ export class RestoreDrill {
     if (log === undefined && model.deletion !== "none") return;
     const values = new Set<string>();
     if (log !== undefined) {
-      await scanLog({ disk, log }, {
-        onRecord: (record) => {
-          model.recordRead(record, "the restored node");
-          values.add(record.value);
+      await scanLog(
+        { disk, log },
+        {
+          onRecord: (record) => {
+            model.recordRead(record, "the restored node");
+            values.add(record.value);
+          },
         },
-      });
+      );
       model.checkStart(log.lowestOffset, "the restored node");
     }
     for (const { values: [value], sentMs, acknowledgedMs } of model.writes) {

@@ -173,14 +173,14 @@ export class Tcp {
   ): SimSocket {
     const near = new SimSocket();
     const far = new SimSocket();
-    const outbound = this.#lane({ instance: dial.instance, socket: near }, {
-      instance: server,
-      socket: far,
-    });
-    const inbound = this.#lane({ instance: server, socket: far }, {
-      instance: dial.instance,
-      socket: near,
-    });
+    const outbound = this.#lane(
+      { instance: dial.instance, socket: near },
+      { instance: server, socket: far },
+    );
+    const inbound = this.#lane(
+      { instance: server, socket: far },
+      { instance: dial.instance, socket: near },
+    );
     near.once("close", () => this.#closedBy.set(far, dial.instance.machine));
     near.connect(outbound);
     far.connect(inbound);

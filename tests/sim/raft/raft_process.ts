@@ -116,19 +116,17 @@ function encodeParts(message: Message): Uint8Array[] {
   if (message.kind === "append") {
     const { entries, ...head } = message;
     const raw = entries.map((entry) => entry.raw);
-    return encodeMessage({ ...head, range: undefined, way: "in_order" }, {
-      kind: "entries",
-      raw,
-    });
+    return encodeMessage(
+      { ...head, range: undefined, way: "in_order" },
+      { kind: "entries", raw },
+    );
   }
   if (message.kind === "snapshot") {
     const { stateSizeBytes, stateChecksum, chunk, ...head } = message;
-    return encodeMessage({ ...head, chunkBytesMax: chunk.length }, {
-      kind: "state",
-      stateSizeBytes,
-      stateChecksum,
-      chunk,
-    });
+    return encodeMessage(
+      { ...head, chunkBytesMax: chunk.length },
+      { kind: "state", stateSizeBytes, stateChecksum, chunk },
+    );
   }
   return encodeMessage(message);
 }

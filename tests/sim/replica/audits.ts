@@ -124,15 +124,18 @@ export function createHistoryAudit(
     history.deletions.checkStart(lowestOffset, { end, node: id });
     // Exercise the page cache as a client does.
     isColdAt(disk, log, lowestOffset);
-    await scanLog({ disk, log }, {
-      isAbandoned,
-      onRecord: (record) => {
-        if (!record.value.startsWith(valuePrefix)) {
-          fail(`Logs: ${id} has ${record.value} in ${valuePrefix}`);
-        }
-        history.recordRead(record, id);
+    await scanLog(
+      { disk, log },
+      {
+        isAbandoned,
+        onRecord: (record) => {
+          if (!record.value.startsWith(valuePrefix)) {
+            fail(`Logs: ${id} has ${record.value} in ${valuePrefix}`);
+          }
+          history.recordRead(record, id);
+        },
       },
-    });
+    );
     // Exemption: a full node may have installed a manifest without applying its trims.
     await whenWarm(() =>
       isAbandoned() || node.isImpaired || checkTimeSearch(log, node)

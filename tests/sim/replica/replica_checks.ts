@@ -37,12 +37,15 @@ export async function checkRecords(
   const end = history.knownEnd;
   const { stableOffset } = log;
   const values = new Map<number, string>();
-  await scanLog({ disk, log }, {
-    onRecord: (record) => {
-      history.recordRead(record, id);
-      values.set(record.offset, record.value);
+  await scanLog(
+    { disk, log },
+    {
+      onRecord: (record) => {
+        history.recordRead(record, id);
+        values.set(record.offset, record.value);
+      },
     },
-  });
+  );
   // Retention may have deleted records during the scan.
   const { lowestOffset } = log;
   for (const offset of values.keys()) {

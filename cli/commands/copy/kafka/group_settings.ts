@@ -44,9 +44,11 @@ async function describeGroups(
     const resources = names.slice(start, start + GROUPS_PER_REQUEST).map(
       (resourceName) => ({ resourceType: GROUP.resourceType, resourceName }),
     );
-    const { results } = await source.send(DESCRIBE_CONFIGS, { resources }, {
-      signal,
-    });
+    const { results } = await source.send(
+      DESCRIBE_CONFIGS,
+      { resources },
+      { signal },
+    );
     for (const { resourceName: name, configs } of results) {
       const settings = configs
         .filter(({ configSource }) => configSource === GROUP.configSource)

@@ -256,10 +256,9 @@ async function fetchOffsets(
   const response = await send(names[0]!);
   for (const name of names) {
     // Before version 8, a request has one group.
-    const { errorCode, topics } = response.groups.find(({ groupId }) =>
-      groupId === name
-    ) ??
-      (name === names[0] ? response : await send(name));
+    const { errorCode, topics } =
+      response.groups.find(({ groupId }) => groupId === name) ??
+        (name === names[0] ? response : await send(name));
     const error = errorCode && errorCode !== KAFKA_ERROR.GROUP_ID_NOT_FOUND
       ? toSourceError(errorCode, "read the group's offsets")
       : undefined;

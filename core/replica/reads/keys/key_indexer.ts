@@ -155,11 +155,14 @@ export class KeyIndexer {
   async #extend(id: LogId, pause: Pause): Promise<void> {
     const { reader, unpackedKeys } = this.#parts;
     try {
-      await unpackedKeys.extend({
-        id,
-        stableOffset: reader.stableOffset(id),
-        read: (request) => reader.readUnmetered(id, request),
-      }, { signal: this.#stopping.signal, pause });
+      await unpackedKeys.extend(
+        {
+          id,
+          stableOffset: reader.stableOffset(id),
+          read: (request) => reader.readUnmetered(id, request),
+        },
+        { signal: this.#stopping.signal, pause },
+      );
     } catch (error) {
       // The log tracks its damage, and a lookup that needs the records reports the
       // error. It must not keep other logs from being indexed.

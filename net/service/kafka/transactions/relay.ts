@@ -57,28 +57,35 @@ export function relayOperation(dispatcher: Dispatcher): RelayOperation {
 /** Returns implementations that fall back to `relay`. */
 export function relayingRequests(relay: RelayOperation): RelayingRequests {
   /** Returns an error handler that rethrows unless the next leader applies the action. */
-  const recover = (
-    { transactions }: RaftGroup,
-    call: Call,
-    { producer }: TransactionRequest,
-    toAction: () => RelayedAction,
-  ) =>
-  async (error: unknown): Promise<void> => {
-    if (!isLeadershipError(error)) throw error;
-    // The libraries that report their names retry, which a relay would only delay.
-    if (producer.connection.softwareName) throw error;
-    const action = toAction();
-    const channel = action.offsets ? "offsets" : "control";
-    const term = transactions.findTermToRelay(producer, channel);
-    if (term === undefined) throw error;
-    const { id, producerId, epoch } = producer;
-    const request = { id, producerId: `${producerId}`, epoch, term, ...action };
-    const { applied } = await relay(call, request).catch((cause) => {
-      // The client learns of any rejection when it retries on the leader.
-      throw isProglogError(cause) ? error : cause;
-    });
-    if (!applied) throw error;
-  };
+  const recover =
+    (
+      { transactions }: RaftGroup,
+      call: Call,
+      { producer }: TransactionRequest,
+      toAction: () => RelayedAction,
+    ) =>
+    async (error: unknown): Promise<void> => {
+      if (!isLeadershipError(error)) throw error;
+      // The libraries that report their names retry, which a relay would only delay.
+      if (producer.connection.softwareName) throw error;
+      const action = toAction();
+      const channel = action.offsets ? "offsets" : "control";
+      const term = transactions.findTermToRelay(producer, channel);
+      if (term === undefined) throw error;
+      const { id, producerId, epoch } = producer;
+      const request = {
+        id,
+        producerId: `${producerId}`,
+        epoch,
+        term,
+        ...action,
+      };
+      const { applied } = await relay(call, request).catch((cause) => {
+        // The client learns of any rejection when it retries on the leader.
+        throw isProglogError(cause) ? error : cause;
+      });
+      if (!applied) throw error;
+    };
   return {
     addOffsets: (raftGroup, call, request) =>
       addOffsets(raftGroup, call, request).catch(

@@ -75,9 +75,8 @@ export class DeadLetterCounts {
         });
       const unreadCount = deadLetterLog?.countUnresolvedFrom(tally?.end ?? 0) ??
         0;
-      const unreadQueue = logQueues.find(({ name }) =>
-        name === tally?.lastQueue
-      ) ?? logQueues[0];
+      const unreadQueue =
+        logQueues.find(({ name }) => name === tally?.lastQueue) ?? logQueues[0];
       for (const queue of logQueues) {
         const deadLetters = (tally?.counts.get(queue.name) ?? 0) +
           (queue === unreadQueue ? unreadCount : 0) + queue.store.summary.dead;

@@ -39,14 +39,18 @@ export async function importStoredJobs(
         else await addWaitingJob(draft, job);
         if (hasDied(job)) {
           write.ledgerEntries.push(
-            createDeathEntry(replica, { queue, offset: job.offset }, {
-              // An open job counts only the attempts since its retry.
-              attempts: job.isDead ? job.attempts : 0,
-              reason: job.isDead ? job.reason : "",
-              isRetried: !job.isDead,
-              isCorrected: job.isCorrected,
-              letterLogId: 0,
-            }),
+            createDeathEntry(
+              replica,
+              { queue, offset: job.offset },
+              {
+                // An open job counts only the attempts since its retry.
+                attempts: job.isDead ? job.attempts : 0,
+                reason: job.isDead ? job.reason : "",
+                isRetried: !job.isDead,
+                isCorrected: job.isCorrected,
+                letterLogId: 0,
+              },
+            ),
           );
         }
       }

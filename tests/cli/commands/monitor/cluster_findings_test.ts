@@ -114,11 +114,10 @@ Deno.test("findProblems() does not take an unverified server for a node that has
 });
 
 Deno.test("findProblems() reports a node that runs with an empty disk once, and not as unreachable", () => {
-  const nodes = [{ name: "n1", role: "voter" }, {
-    name: "n1",
-    role: "joining",
-    state: "alive",
-  }];
+  const nodes = [
+    { name: "n1", role: "voter" },
+    { name: "n1", role: "joining", state: "alive" },
+  ];
   const findings = findProblems({ nodes } as never, 0).filter(({ node }) =>
     node === "n1"
   );

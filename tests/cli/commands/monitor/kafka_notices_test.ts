@@ -68,9 +68,11 @@ Deno.test("listKafkaNotices() names nodes that disagree, and merges their waits"
       kafka: { hasDefaults: false, waits: [], waitCount: 0, ...fields },
     },
   });
-  const others = [node("a", { hasDefaults: true }), { status: undefined }, {
-    status: { nodeName: "d" },
-  }];
+  const others = [
+    node("a", { hasDefaults: true }),
+    { status: undefined },
+    { status: { nodeName: "d" } },
+  ];
   assert.deepEqual(listKafkaNotices(others), []);
   const notices = listKafkaNotices([
     ...others,

@@ -75,10 +75,11 @@ function sample(
 }
 
 const VIEW: TopView = {
-  previous: sample(0, [node("log1", [0, 0, 0]), node("log2", "dead")], [
-    log("a", 10, 900),
-    log("bb", 10, 100),
-  ]),
+  previous: sample(
+    0,
+    [node("log1", [0, 0, 0]), node("log2", "dead")],
+    [log("a", 10, 900), log("bb", 10, 100)],
+  ),
   current: sample(
     2 * SECOND_MS,
     [node("log1", [50, 50, 0]), node("log2", "dead")],
@@ -180,11 +181,15 @@ Deno.test("renderTop() shows the age of a record by the nodes' time if the local
 });
 
 Deno.test("renderTop() lists a wiped node once", () => {
-  const current = sample(0, [
-    node("log1", [0, 0, 0]),
-    node("log2", "dead"),
-    { ...node("log2", [0, 0, 0]), id: "new", role: "joining" },
-  ], []);
+  const current = sample(
+    0,
+    [node("log1", [0, 0, 0]), node("log2", "dead"), {
+      ...node("log2", [0, 0, 0]),
+      id: "new",
+      role: "joining",
+    }],
+    [],
+  );
   const rows = render({ ...VIEW, current }).match(/^log2 +\w+/gm);
   assert.deepEqual(rows?.map((row) => row.split(/ +/)[1]), ["joining"]);
 });
@@ -227,10 +232,14 @@ Deno.test("renderTop() shows the records of a log with gaps as an upper bound", 
 
 Deno.test("renderTop() labels the time of a restored last record", () => {
   const restored = { labels: { [ORIGIN_LABEL]: "- 2" }, appendedMs: 6_000 };
-  const current = sample(0, [], [
-    { ...log("old", 2, 100), ...restored },
-    { ...log("used", 3, 100), ...restored },
-  ]);
+  const current = sample(
+    0,
+    [],
+    [
+      { ...log("old", 2, 100), ...restored },
+      { ...log("used", 3, 100), ...restored },
+    ],
+  );
   const text = render({ ...VIEW, current, nowMs: 9_000 });
   assert.match(text, /^old .* restored 3 s ago$/m);
   assert.match(text, /^used .*B +3 s ago$/m);

@@ -97,10 +97,13 @@ for (const [name, nodes, expected] of CLOCK_CASES) {
 }
 
 Deno.test("findProblems() lists a wrong clock first, without the expiries that it causes", () => {
-  const { findings, header } = judge({ ...clock(0), diskFreeBytes: 1n }, {
-    ...clock(45 * DAY_MS),
-    expiringCredentials: [{ subject: "app", kind: "token", isUrgent: true }],
-  });
+  const { findings, header } = judge(
+    { ...clock(0), diskFreeBytes: 1n },
+    {
+      ...clock(45 * DAY_MS),
+      expiringCredentials: [{ subject: "app", kind: "token", isUrgent: true }],
+    },
+  );
   assert.deepEqual(findings.map(({ node }) => node), ["b", "a"]);
   assert.match(header.text, /^b: its clock is 45 d.* ahead.*; 1 more problem$/);
 });
@@ -158,9 +161,11 @@ const DRAINED = { failedChecks: [{ name: "not_draining", problem: "" }] };
 /** Returns a cluster whose leader counts all three voters. An undefined node is silent. */
 function createCluster(...fields: (object | undefined)[]) {
   const raft = { isLeader: true, faultToleranceLeft: 1 };
-  const { nodes } = judge({ ...fields[0], logs: [{ raft }] }, {
-    ...fields[1],
-  }, { ...fields[2] }).cluster;
+  const { nodes } = judge(
+    { ...fields[0], logs: [{ raft }] },
+    { ...fields[1] },
+    { ...fields[2] },
+  ).cluster;
   nodes[0].role = "leader";
   for (const [n, node] of nodes.entries()) {
     if (fields[n] === undefined) node.status = undefined;
@@ -378,11 +383,10 @@ Deno.test("status does not speak for the voters on the other side of a partition
 Deno.test("a reinstalled node is not taken for its predecessor of the same name", async (t) => {
   const failedChecks = [{ name: "disk_writable", problem: "the disk is full" }];
   const { cluster: { nodes: [a] }, findings } = judge({ failedChecks });
-  const nodes = [{ ...a, id: "old", status: undefined }, {
-    ...a,
-    id: "new",
-    role: "leader",
-  }];
+  const nodes = [
+    { ...a, id: "old", status: undefined },
+    { ...a, id: "new", role: "leader" },
+  ];
   const snapshot = { nodes, leader: "a" } as never;
   await t.step("findReachableNode()", () => {
     assert.equal(findReachableNode(snapshot, "a").id, "new");
@@ -469,17 +473,22 @@ Deno.test("findProblems() does not blame a node for a CA that this machine may l
 });
 
 Deno.test("describeOvercount() warns if a plan counts a voter that does not respond", () => {
-  const nodes = [{ name: "a", status: {} }, { name: "b" }, {
-    name: "c",
-    status: {},
-  }];
+  const nodes = [
+    { name: "a", status: {} },
+    { name: "b" },
+    { name: "c", status: {} },
+  ];
   const describe = (reachable: number) =>
-    describeOvercount({ nodes }, {
-      voters: {
-        before: { voters: ["a", "b", "c"], reachable, quorum: 2 },
-        after: { voters: ["a", "b", "c"], quorum: 2 },
+    describeOvercount(
+      { nodes },
+      {
+        voters: {
+          before: { voters: ["a", "b", "c"], reachable, quorum: 2 },
+          after: { voters: ["a", "b", "c"], quorum: 2 },
+        },
       },
-    }, "c");
+      "c",
+    );
   assert.match(
     describe(3),
     /^b did not respond.* stopping c may end the majority$/,

@@ -43,10 +43,10 @@ Deno.test("produce --job-id adds a job once, with its key and delay, or replaces
       result: null,
     });
     for (
-      const [input, message] of [["", /no record/], [
-        "a\nb\n",
-        /several records/,
-      ]]
+      const [input, message] of [
+        ["", /no record/],
+        ["a\nb\n", /several records/],
+      ]
     ) {
       assert.match(
         (await run("produce --topic mail --job-id b", { input })).err,

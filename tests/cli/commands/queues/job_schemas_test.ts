@@ -106,9 +106,11 @@ Deno.test("queues decodes the listed jobs and schedules whose schema is in a hea
 Deno.test("queues retry --value keeps the schema of a job whose data does not decode", async () => {
   await using fixture = await Fixture.start();
   const { client } = fixture.cluster;
-  const { id } = fixture.registry.register("mail", { required: ["to"] }, {
-    format: "JSON",
-  });
+  const { id } = fixture.registry.register(
+    "mail",
+    { required: ["to"] },
+    { format: "JSON" },
+  );
   const encode = (json: string) => frame(id, new TextEncoder().encode(json));
   await fixture.output("topics create jobs");
   await fixture.output("queues set jobs");

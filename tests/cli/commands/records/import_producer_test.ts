@@ -32,9 +32,10 @@ Deno.test("proglog produce --keep-partitions", async (t) => {
     async () => {
       await create("source");
       for (const [n, partition] of [2, 0, 2, 1, 1, 0, 2].entries()) {
-        await client.topic("source").produce({ key: `${n}`, value: `${n}` }, {
-          partition,
-        });
+        await client.topic("source").produce(
+          { key: `${n}`, value: `${n}` },
+          { partition },
+        );
       }
       const { code, err } = await load(
         "copy",
@@ -85,10 +86,10 @@ Deno.test("proglog produce --keep-partitions", async (t) => {
     async () => {
       const { code, err } = await load(
         "partial",
-        toLines({ partition: 0, key: "k", value: "v" }, {
-          partition: 1,
-          value: "no key",
-        }),
+        toLines(
+          { partition: 0, key: "k", value: "v" },
+          { partition: 1, value: "no key" },
+        ),
       );
       assert.equal(code, 1);
       assert.match(err, /may have been appended/);

@@ -71,11 +71,15 @@ Deno.test("ProduceJob sends a long line only after earlier lines are acknowledge
 
 Deno.test("ProduceJob sends a line that arrived during a request without further input", async () => {
   const responses: PromiseWithResolvers<unknown>[] = [];
-  const job = new ProduceJob({
-    send: () => responses[responses.push(Promise.withResolvers()) - 1].promise,
-    waitForCapacity: () => Promise.resolve(),
-    close: () => Promise.resolve(),
-  }, { ...OPTIONS, delimiter: Uint8Array.of(10) });
+  const job = new ProduceJob(
+    {
+      send: () =>
+        responses[responses.push(Promise.withResolvers()) - 1].promise,
+      waitForCapacity: () => Promise.resolve(),
+      close: () => Promise.resolve(),
+    },
+    { ...OPTIONS, delimiter: Uint8Array.of(10) },
+  );
   const { readable, writable } = new TransformStream<Uint8Array>();
   const input = writable.getWriter();
   const appending = job.appendLines(readable);

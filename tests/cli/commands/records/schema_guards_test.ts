@@ -49,10 +49,11 @@ async function assertWritesRefused(
 Deno.test("no command writes under a rule, but a tombstone needs no value schema", async () => {
   await using fixture = await Fixture.start();
   await fixture.cluster.client.topics.create("cards");
-  const { id } = fixture.registry.register("cards-value", {}, {
-    format: "JSON",
-    ruleSet: ENCRYPTION,
-  });
+  const { id } = fixture.registry.register(
+    "cards-value",
+    {},
+    { format: "JSON", ruleSet: ENCRYPTION },
+  );
   await assertWritesRefused(fixture, "cards", /rule "protect"/);
   const named = `{"value":"1","value_schema_id":${id}}\n`;
   assert.match(

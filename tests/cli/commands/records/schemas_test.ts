@@ -364,10 +364,10 @@ Deno.test("produce encodes JSON with a registered schema", async (t) => {
   await t.step("as does the output of a transform or a worker", async () => {
     const source = await fixture.createOrders("source");
     const { key, order } = await fixture.createOrders("target");
-    await cluster.client.produce({
-      key: source.key("anna"),
-      value: source.order(1, "pen"),
-    }, { log: "source" });
+    await cluster.client.produce(
+      { key: source.key("anna"), value: source.order(1, "pen") },
+      { log: "source" },
+    );
     const transform = "consume -t source --cursor t -n 1 --to target --exec";
     assert.match(
       await fixture.failure(transform, ["echo {}"]),

@@ -51,11 +51,10 @@ Deno.test("openInput() yields the same records for any line ending or byte order
     "a byte order mark": [["\xef\xbb\xbfa\r\nb"], ["a", "b"]],
     "a byte order mark in pieces": [["\xef", "\xbb", "\xbfa\n"], ["a"]],
     "empty lines": [["\n\r\n\n"], ["", "", ""]],
-    "a carriage return inside a line": [["a\rb\n\r\r\nc\r"], [
-      "a\rb",
-      "\r",
-      "c\r",
-    ]],
+    "a carriage return inside a line": [
+      ["a\rb\n\r\r\nc\r"],
+      ["a\rb", "\r", "c\r"],
+    ],
     "Latin-1": [["M\xfcller\r\n"], ["M\xfcller"]],
     "NUL bytes left by a truncation": [["a\n\0\0", "\0b\n\0"], ["a", "b"]],
     "NUL bytes at the start": [["\0\0\0", "a\r\n"], ["a"]],

@@ -117,10 +117,10 @@ Deno.test("the program exits quietly if stdout is closed", () =>
     // The pipe is closed long before the program starts writing.
     await child.stdout.cancel();
     const errors = await new Response(child.stderr).text();
-    assert.deepEqual({ code: (await child.status).code, errors }, {
-      code: 0,
-      errors: "",
-    });
+    assert.deepEqual(
+      { code: (await child.status).code, errors },
+      { code: 0, errors: "" },
+    );
   }));
 
 Deno.test("a full stdout is reported without a stack trace", () =>

@@ -84,14 +84,17 @@ Deno.test("compileProtobuf() counts the entry type of a map if the schema lists 
     messageType: [{
       name: "Order",
       field: [{ name: "counts", number: 1, label: 3, typeName: "CountsEntry" }],
-      nestedType: [{
-        name: "CountsEntry",
-        options: { mapEntry: true },
-        field: [
-          { name: "key", number: 1, label: 1, type: 9 },
-          { name: "value", number: 2, label: 1, type: 5 },
-        ],
-      }, { name: "Item" }],
+      nestedType: [
+        {
+          name: "CountsEntry",
+          options: { mapEntry: true },
+          field: [
+            { name: "key", number: 1, label: 1, type: 9 },
+            { name: "value", number: 2, label: 1, type: 5 },
+          ],
+        },
+        { name: "Item" },
+      ],
     }],
   });
   const base64 = toBinary(FileDescriptorProtoSchema, descriptor).toBase64();

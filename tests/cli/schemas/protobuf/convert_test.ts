@@ -265,41 +265,46 @@ function arbitraryAll(): fc.Arbitrary<unknown> {
   const text = fc.string({ unit: "grapheme" });
   const quoteIfInfinite = (n: number) => Number.isFinite(n) ? n : String(n);
   return fc.letrec((tie) => ({
-    all: fc.record({
-      i32: int32,
-      u32: uint32,
-      s32: int32,
-      x32: uint32,
-      sx32: int32,
-      i64: int64,
-      u64: uint64,
-      s64: int64,
-      x64: uint64,
-      sx64: int64,
-      f32: fc.float().map(quoteIfInfinite),
-      f64: fc.array(fc.double().map(quoteIfInfinite)),
-      flag: fc.boolean(),
-      text,
-      data: fc.uint8Array().map((bytes) => bytes.toBase64()),
-      states: fc.array(fc.oneof(int32, fc.constantFrom("NEW", "PAID"))),
-      children: fc.oneof(
-        { maxDepth: 2 },
-        fc.constant({}),
-        fc.dictionary(text, tie("all"), { maxKeys: 2 }),
-      ),
-      flags: fc.dictionary(fc.constantFrom("true", "false"), uint64),
-      rank: int32,
-      time: fc.date({
-        min: new Date("0001-01-01T00:00:00Z"),
-        max: new Date("9999-12-31T23:59:59Z"),
-        noInvalidDate: true,
-      }),
-      span: fc.tuple(int32, fc.nat(999_999_999)).map(([s, n]) => `${s}.${n}s`),
-      struct: fc.dictionary(text, fc.jsonValue({ maxDepth: 2 }), {
-        maxKeys: 3,
-      }),
-      note: text,
-    }, { requiredKeys: [] }),
+    all: fc.record(
+      {
+        i32: int32,
+        u32: uint32,
+        s32: int32,
+        x32: uint32,
+        sx32: int32,
+        i64: int64,
+        u64: uint64,
+        s64: int64,
+        x64: uint64,
+        sx64: int64,
+        f32: fc.float().map(quoteIfInfinite),
+        f64: fc.array(fc.double().map(quoteIfInfinite)),
+        flag: fc.boolean(),
+        text,
+        data: fc.uint8Array().map((bytes) => bytes.toBase64()),
+        states: fc.array(fc.oneof(int32, fc.constantFrom("NEW", "PAID"))),
+        children: fc.oneof(
+          { maxDepth: 2 },
+          fc.constant({}),
+          fc.dictionary(text, tie("all"), { maxKeys: 2 }),
+        ),
+        flags: fc.dictionary(fc.constantFrom("true", "false"), uint64),
+        rank: int32,
+        time: fc.date({
+          min: new Date("0001-01-01T00:00:00Z"),
+          max: new Date("9999-12-31T23:59:59Z"),
+          noInvalidDate: true,
+        }),
+        span: fc.tuple(int32, fc.nat(999_999_999)).map(([s, n]) =>
+          `${s}.${n}s`
+        ),
+        struct: fc.dictionary(text, fc.jsonValue({ maxDepth: 2 }), {
+          maxKeys: 3,
+        }),
+        note: text,
+      },
+      { requiredKeys: [] },
+    ),
   })).all;
 }
 

@@ -18,11 +18,13 @@ function change(sections: Sections, kind: string, n: number): void {
   else if (kind === "reset") sections.reset(sections.encode());
   else if (kind === "rename" && ids.length > 0) {
     logs.run({ kind, id: ids[0]!, name: `renamed-${n}` }, 0);
-  } else {logs.createAll([`a-${n}`, `z-${n}`], {
+  } else {
+    logs.createAll([`a-${n}`, `z-${n}`], {
       createdBy: "",
       change: {},
       createdMs: 0,
-    });}
+    });
+  }
 }
 
 function isStable(id: number): boolean {

@@ -163,10 +163,10 @@ Deno.test("execute() changes only the specified settings", () => {
     const log = fixture.logs.get(id);
     return [log?.retentionBytes, log?.retentionMs, [...log?.labels ?? []]];
   };
-  assert.deepEqual(settings(), [1_000, undefined, [["a", "1"], [
-    "team",
-    "blue",
-  ]]]);
+  assert.deepEqual(settings(), [1_000, undefined, [
+    ["a", "1"],
+    ["team", "blue"],
+  ]]);
   alter({ retentionMs: Infinity, labels: new Map([["a", ""]]) });
   assert.deepEqual(settings(), [1_000, Infinity, [["team", "blue"]]]);
   alter({ retentionBytes: "default", retentionMs: 0 });

@@ -113,11 +113,10 @@ Deno.test("JobDispatcher does not assign a claimed job or another job with its k
   const jobs = createDispatch({ isByKey: true, keys: ["x", "x", "x"] });
   const claim = (name: string, offset: number) =>
     jobs.claim(name, { offset, attempt: 1 });
-  assert.deepEqual([claim("a", 1), claim("b", 1), claim("b", 3)], [
-    true,
-    false,
-    false,
-  ]);
+  assert.deepEqual(
+    [claim("a", 1), claim("b", 1), claim("b", 3)],
+    [true, false, false],
+  );
   assert.deepEqual(assignAll(jobs), []);
   jobs.finish(1);
   assert.deepEqual(assignAll(jobs), ["b 0"]);
@@ -147,10 +146,10 @@ Deno.test("JobDispatcher activates delayed jobs in due order, a bounded number a
   const expected = [...dueTimes].sort((a, b) => a[1] - b[1] || a[0] - b[0]);
   for (const [offset] of expected) {
     jobs.activateDueJobs(Infinity, 1);
-    assert.deepEqual([jobs.assignNext()?.offset, jobs.assignNext()], [
-      offset,
-      undefined,
-    ]);
+    assert.deepEqual(
+      [jobs.assignNext()?.offset, jobs.assignNext()],
+      [offset, undefined],
+    );
   }
 });
 

@@ -39,21 +39,27 @@ function startWith(
 Deno.test("computeStartOffset() spares up to 1 GiB of the jobs of an abandoned queue from the age limit, but none from the size limit", async () => {
   const finishedPastStart = new OffsetRuns(0);
   finishedPastStart.add({ start: 50, end: 4_900 });
-  assert.deepEqual([
-    await startWith([]),
-    await startWith([new OffsetRuns(7_000), new OffsetRuns(4_500)]),
-    await startWith([finishedPastStart]),
-    await startWith([new OffsetRuns(200)]),
-    await startWith([new OffsetRuns(4_500)], { bytesMax: 5_400 * MIB }),
-  ], [5_000, 4_500, 4_900, 5_000 - 1_024, 4_700]);
+  assert.deepEqual(
+    [
+      await startWith([]),
+      await startWith([new OffsetRuns(7_000), new OffsetRuns(4_500)]),
+      await startWith([finishedPastStart]),
+      await startWith([new OffsetRuns(200)]),
+      await startWith([new OffsetRuns(4_500)], { bytesMax: 5_400 * MIB }),
+    ],
+    [5_000, 4_500, 4_900, 5_000 - 1_024, 4_700],
+  );
 });
 
 Deno.test("computeStartOffset() spares all unfinished jobs of a queue in use from the age limit", async () => {
   const finished = [new OffsetRuns(200)];
-  assert.deepEqual([
-    await startWith(finished, { workers: [["w", 30_000]] }),
-    await startWith(finished, { idleMs: 6 * DAY_MS }),
-    await startWith(finished, { idleMs: 8 * DAY_MS }),
-    await startWith(finished, { idleMs: 0, bytesMax: 5_400 * MIB }),
-  ], [200, 200, 5_000 - 1_024, 4_700]);
+  assert.deepEqual(
+    [
+      await startWith(finished, { workers: [["w", 30_000]] }),
+      await startWith(finished, { idleMs: 6 * DAY_MS }),
+      await startWith(finished, { idleMs: 8 * DAY_MS }),
+      await startWith(finished, { idleMs: 0, bytesMax: 5_400 * MIB }),
+    ],
+    [200, 200, 5_000 - 1_024, 4_700],
+  );
 });

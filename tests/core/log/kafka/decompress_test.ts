@@ -71,10 +71,10 @@ for (const [name, batch] of Object.entries(BATCHES)) {
     const between = codec === LZ4 || codec === ZSTD ? [SKIPPABLE_FRAME] : [];
     const frames = Buffer.concat([input, ...between, input]);
     assert.deepEqual(run(codec, frames), Buffer.concat([PLAIN, PLAIN]));
-    assert.deepEqual([isPortable(codec, input), isPortable(codec, frames)], [
-      true,
-      false,
-    ]);
+    assert.deepEqual(
+      [isPortable(codec, input), isPortable(codec, frames)],
+      [true, false],
+    );
   });
 }
 

@@ -25,9 +25,11 @@ async function createFixture(
   const budget = new NodeBudget(undefined, {
     batch_cache: cacheBytes / WINDOWS_SHARE,
   });
-  const { log } = await openLog(disk, { segmentBytesMax }, {
-    nodeBudget: budget,
-  });
+  const { log } = await openLog(
+    disk,
+    { segmentBytesMax },
+    { nodeBudget: budget },
+  );
   const model = new Map<number, string[]>();
   const append = (logId, values, fields = {}) => {
     const stored = model.getOrInsert(logId, []);

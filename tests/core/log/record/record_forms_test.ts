@@ -38,9 +38,10 @@ const NULL_HEADER = { name: "h", value: null, is_null: true };
 /** Each input, and the stored record if it is written differently. */
 const FORMS = [
   ["x", { value: "x" }],
-  [{ topic: "t", partition: 1, offset: 3, append_time_ms: 4, value: "x" }, {
-    value: "x",
-  }],
+  [
+    { topic: "t", partition: 1, offset: 3, append_time_ms: 4, value: "x" },
+    { value: "x" },
+  ],
   [{ json: { a: [1.5] } }, { value: '{"a":[1.5]}' }],
   [{ key_base64: "/w==", value_base64: "/g==", timestamp_ms: 7 }],
   [{ valueBase64: "eA==", timestampMs: "7" }, { value: "x", timestamp_ms: 7 }],
@@ -52,20 +53,19 @@ const FORMS = [
     no_timestamp: true,
   }],
   [{ value: "", headers: [NULL_HEADER, { name: "h", value_base64: "/w==" }] }],
-  [{ value: "", headers: { h: "1" } }, {
-    value: "",
-    headers: [{ name: "h", value: "1" }],
-  }],
-  [{ value: "", headers: [{ name: "h" }] }, {
-    value: "",
-    headers: [{ name: "h", value: "" }],
-  }],
+  [
+    { value: "", headers: { h: "1" } },
+    { value: "", headers: [{ name: "h", value: "1" }] },
+  ],
+  [
+    { value: "", headers: [{ name: "h" }] },
+    { value: "", headers: [{ name: "h", value: "" }] },
+  ],
   [{ ...KCAT, payload: "x" }, { value: "x", timestamp_ms: 7 }],
-  [{ ...KCAT, ts: 0, payload: "" }, {
-    value: "",
-    timestamp_ms: 0,
-    zero_timestamp: true,
-  }],
+  [
+    { ...KCAT, ts: 0, payload: "" },
+    { value: "", timestamp_ms: 0, zero_timestamp: true },
+  ],
   [
     { ...KCAT, ts: -1, key: "", payload: null, headers: ["h", null, "h", ""] },
     {

@@ -337,12 +337,15 @@ Deno.test("Log.open() with canRepair keeps every entry around any damaged byte o
     });
     const index = 1 + Math.floor(at / entryBytes);
     const [range] = opened.damage.ranges;
-    assert.deepEqual([
-      range?.firstIndex,
-      range?.lastIndex,
-      opened.lastIndex,
-      recovery.cutBytes,
-    ], [index, index, 4, 0]);
+    assert.deepEqual(
+      [
+        range?.firstIndex,
+        range?.lastIndex,
+        opened.lastIndex,
+        recovery.cutBytes,
+      ],
+      [index, index, 4, 0],
+    );
     assert.ok(opened.repairer.isRepairable(range!));
   }
 });

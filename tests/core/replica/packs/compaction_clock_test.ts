@@ -31,10 +31,11 @@ async function createNode(label: string, otherLabels = []) {
     await world.stop("a");
     return await cluster.open("a", CLUSTER, { clock });
   };
-  const labels = new Map([[COMPACTION_LABELS.mode, "on"], [
-    label,
-    `${AGE_MS}`,
-  ], ...otherLabels]);
+  const labels = new Map([
+    [COMPACTION_LABELS.mode, "on"],
+    [label, `${AGE_MS}`],
+    ...otherLabels,
+  ]);
   const id = await time.settled(createLog(await restart(), "log", { labels }));
   const getLog = () => world.node("a").replica.log(id);
   const append = (...pairs) =>

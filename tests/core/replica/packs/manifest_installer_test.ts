@@ -157,9 +157,10 @@ Deno.test("ManifestStore.replace() ignores an older manifest", async () => {
   for (const [name, index] of [[newer, 5], [older, 5], [newest, 4]] as const) {
     const manifest = new Manifest({ name, index: logIndex(index) });
     const bytes = await encodeManifest(manifest, NO_PAUSE);
-    await store.replace({ manifest, bytes }, {
-      writeMetadata: (_, write) => write(),
-    });
+    await store.replace(
+      { manifest, bytes },
+      { writeMetadata: (_, write) => write() },
+    );
     assert.equal(store.current.name, newer);
   }
 });

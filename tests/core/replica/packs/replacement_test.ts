@@ -75,11 +75,10 @@ for (const [lagCount, partBytes] of [[1, 64_000], [2, 64_000], [1, 20]]) {
     for (const node of cluster.world.nodes.values()) {
       await checkRecords(node);
       const { lastError, damagedPacks, isCurrent } = node.replica.packStatus;
-      assert.deepEqual([lastError, damagedPacks, isCurrent], [
-        undefined,
-        [],
-        true,
-      ]);
+      assert.deepEqual(
+        [lastError, damagedPacks, isCurrent],
+        [undefined, [], true],
+      );
     }
   });
 }

@@ -32,15 +32,18 @@ function withEntry() {
   traces.startTracing({ index, proposedMs: 100, traced, recordCount: 1 });
   /** Reports the status of a leader whose follower lacks the entry. */
   const poll = (change: Partial<RaftStatus> = {}) =>
-    traces.update({
-      status: {
-        role: "leader",
-        durableIndex: index,
-        configuration: { members: [] },
-        peers: [{ id: "b", matchIndex: logIndex(3) }],
-        ...change,
-      } as unknown as RaftStatus,
-    }, { lastSyncStartedAtMs: 101 });
+    traces.update(
+      {
+        status: {
+          role: "leader",
+          durableIndex: index,
+          configuration: { members: [] },
+          peers: [{ id: "b", matchIndex: logIndex(3) }],
+          ...change,
+        } as unknown as RaftStatus,
+      },
+      { lastSyncStartedAtMs: 101 },
+    );
   return { clock, ended, traces, index, poll };
 }
 

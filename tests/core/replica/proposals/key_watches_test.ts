@@ -10,10 +10,12 @@ import { compressBatch } from "../../../support/kafka_compression.ts";
 Deno.test("KeyWatches invalidates only the open watches on a key of a compressed batch", () => {
   const [key, value] = [Uint8Array.of(1), new Uint8Array(1_000)];
   const watches = new KeyWatches(new Sections({}).topics);
-  const [same, closed, otherKey, otherLog] = [{ logId, key }, { logId, key }, {
-    logId,
-    key: Uint8Array.of(2),
-  }, { logId: logId + 1, key }].map((watched) => watches.open([watched]));
+  const [same, closed, otherKey, otherLog] = [
+    { logId, key },
+    { logId, key },
+    { logId, key: Uint8Array.of(2) },
+    { logId: logId + 1, key },
+  ].map((watched) => watches.open([watched]));
   closed.close();
   const batch = buildBatch([{
     offset: 0,

@@ -164,11 +164,10 @@ for (
       ...policy,
     }));
     await time.run(5_000);
-    assert.deepEqual([starts, failures, time.timerCount], [
-      [1_000],
-      [error],
-      0,
-    ]);
+    assert.deepEqual(
+      [starts, failures, time.timerCount],
+      [[1_000], [error], 0],
+    );
   });
 }
 

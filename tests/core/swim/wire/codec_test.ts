@@ -169,15 +169,18 @@ Deno.test("decodePacket() rejects a decompression bomb", () => {
   assert.deepEqual(decodePacket(bomb, PLAIN).errors, ["compression"]);
 });
 
-const node: fc.Arbitrary<PushPullNode> = fc.record({
-  name: fc.string({ minLength: 1, maxLength: 20 }),
-  address: fc.uint8Array({ minLength: 4, maxLength: 4 }),
-  port: fc.nat(65_535),
-  meta: fc.uint8Array({ maxLength: 60 }),
-  incarnation: fc.nat(2 ** 32 - 1),
-  status: fc.constantFrom("alive", "suspect", "dead", "left"),
-  versions: fc.constant(VERSIONS),
-}, { noNullPrototype: true });
+const node: fc.Arbitrary<PushPullNode> = fc.record(
+  {
+    name: fc.string({ minLength: 1, maxLength: 20 }),
+    address: fc.uint8Array({ minLength: 4, maxLength: 4 }),
+    port: fc.nat(65_535),
+    meta: fc.uint8Array({ maxLength: 60 }),
+    incarnation: fc.nat(2 ** 32 - 1),
+    status: fc.constantFrom("alive", "suspect", "dead", "left"),
+    versions: fc.constant(VERSIONS),
+  },
+  { noNullPrototype: true },
+);
 
 Deno.test("StreamReader reads a push/pull in chunks of any size", async () => {
   const parts = fc.record({

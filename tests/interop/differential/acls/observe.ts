@@ -48,10 +48,10 @@ export async function observeDecisions(
     await mustSend(
       session,
       "OffsetCommit",
-      commitRequest({ groupId: "$g" }, {
-        partitionIndex: 1,
-        committedMetadata: "stored",
-      }),
+      commitRequest(
+        { groupId: "$g" },
+        { partitionIndex: 1, committedMetadata: "stored" },
+      ),
     );
     // Kafka's coordinator may not know the new topic yet.
     await mustSend(session, "AlterShareGroupOffsets", SHARE_RESET, {

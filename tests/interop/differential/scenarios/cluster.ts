@@ -39,10 +39,10 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Message>>>> = {
   },
   DescribeLogDirs: {
     "known and unknown": {
-      topics: [{ topic: "$t", partitions: [0, 9] }, {
-        topic: "$no",
-        partitions: 0,
-      }],
+      topics: [
+        { topic: "$t", partitions: [0, 9] },
+        { topic: "$no", partitions: 0 },
+      ],
     },
     "no topics": { topics: [] },
   },
@@ -75,10 +75,10 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Message>>>> = {
   DescribeDelegationToken: { "disabled": { owners: null } },
   ElectLeaders: {
     "preferred": {
-      topicPartitions: [{ topic: "$t", partitions: [0, 9] }, {
-        topic: "$no",
-        partitions: 0,
-      }],
+      topicPartitions: [
+        { topic: "$t", partitions: [0, 9] },
+        { topic: "$no", partitions: 0 },
+      ],
     },
     "unclean": {
       electionType: 1,
@@ -190,10 +190,12 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
       };
       await session.check("ApiVersions", "valid", SOFTWARE, { adjust });
       if (session.version("ApiVersions") < 3) return;
-      await session.check("ApiVersions", "invalid software name", {
-        ...SOFTWARE,
-        clientSoftwareName: "a b",
-      }, { adjust });
+      await session.check(
+        "ApiVersions",
+        "invalid software name",
+        { ...SOFTWARE, clientSoftwareName: "a b" },
+        { adjust },
+      );
     },
   },
   {

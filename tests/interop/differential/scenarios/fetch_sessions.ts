@@ -59,9 +59,11 @@ async function checkEpochs(session: Session): Promise<void> {
   await check("first epoch");
   await check("repeated epoch", { sessionEpoch: 1 });
   await check("skipped epoch", { sessionEpoch: 3 });
-  await check("other kind of topic name", {}, {
-    version: session.version("Fetch") < 13 ? 13 : 12,
-  });
+  await check(
+    "other kind of topic name",
+    {},
+    { version: session.version("Fetch") < 13 ? 13 : 12 },
+  );
   await check("unrelated fetch", { sessionId: 0, sessionEpoch: -1 });
   await check("after errors");
   using connection = session.connect();

@@ -225,9 +225,12 @@ async function probe(
   await session.check("Heartbeat", state, member);
   await commit(session, state, member);
   for (
-    const change of [{ generationId: 99 }, { memberId: "unknown" }, {
-      generationId: -1,
-    }, { memberId: "", generationId: -1 }]
+    const change of [
+      { generationId: 99 },
+      { memberId: "unknown" },
+      { generationId: -1 },
+      { memberId: "", generationId: -1 },
+    ]
   ) {
     const name = `${state}, ${describeFields(change)}`,
       sender = { ...member, ...change };
@@ -257,9 +260,12 @@ async function groupStates(session: Session): Promise<void> {
   await sync(session, "another protocol", { ...leader, protocolName: "q" });
   await probe(session, "stable", leader);
   for (
-    const filter of [{ statesFilter: "stable" }, { statesFilter: "unknown" }, {
-      typesFilter: "Classic",
-    }, { typesFilter: "consumer" }]
+    const filter of [
+      { statesFilter: "stable" },
+      { statesFilter: "unknown" },
+      { typesFilter: "Classic" },
+      { typesFilter: "consumer" },
+    ]
   ) {
     await session.check(
       "ListGroups",

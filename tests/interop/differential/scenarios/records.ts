@@ -132,9 +132,12 @@ async function logBounds(session: Session): Promise<void> {
 
 async function unusualReads(session: Session): Promise<void> {
   for (
-    const partitions of [{ leaderEpoch: -1 }, { leaderEpoch: FUTURE_EPOCH }, {
-      partition: 9,
-    }, { currentLeaderEpoch: FUTURE_EPOCH }]
+    const partitions of [
+      { leaderEpoch: -1 },
+      { leaderEpoch: FUTURE_EPOCH },
+      { partition: 9 },
+      { currentLeaderEpoch: FUTURE_EPOCH },
+    ]
   ) {
     await session.check("OffsetForLeaderEpoch", describeFields(partitions), {
       topics: { topic: "$t", partitions },
@@ -166,10 +169,12 @@ async function unusualReads(session: Session): Promise<void> {
     await checkFetch(session, describeFields(rest), {}, rest);
   }
   const waiting = { minBytes: 1, maxWaitMs: LONG_WAIT_MS };
-  await checkFetch(session, "no minimum size", { fetchOffset: 5 }, {
-    ...waiting,
-    minBytes: 0,
-  });
+  await checkFetch(
+    session,
+    "no minimum size",
+    { fetchOffset: 5 },
+    { ...waiting, minBytes: 0 },
+  );
   await checkFetch(session, "duplicate", [{}, {}]);
   await session.check("Fetch", "no topics", waiting);
   await session.check(
@@ -178,9 +183,11 @@ async function unusualReads(session: Session): Promise<void> {
     fetchRequest("$no", {}, waiting),
   );
   for (
-    const partition of [{ partitionIndex: 9 }, { timestamp: INT64_MAX }, {
-      currentLeaderEpoch: FUTURE_EPOCH,
-    }]
+    const partition of [
+      { partitionIndex: 9 },
+      { timestamp: INT64_MAX },
+      { currentLeaderEpoch: FUTURE_EPOCH },
+    ]
   ) {
     await session.check(
       "ListOffsets",
@@ -247,10 +254,11 @@ async function batchValidation(session: Session): Promise<void> {
     await check(`${size} bytes`, encodeBatch([{ value: "x".repeat(size) }]));
   }
   for (
-    const rest of [{ acks: 2 }, { transactionalId: "" }, {
-      acks: 1,
-      timeoutMs: 0,
-    }]
+    const rest of [
+      { acks: 2 },
+      { transactionalId: "" },
+      { acks: 1, timeoutMs: 0 },
+    ]
   ) await check(describeFields(rest), records, rest);
   await session.check(
     "Produce",
@@ -337,10 +345,10 @@ async function idempotence(session: Session): Promise<void> {
   await check("old epoch", 0, { baseSequence: 6 });
   await check("negative sequence", 0, { producerEpoch: 1, baseSequence: -1 });
   await session.check("DescribeProducers", "idempotent", {
-    topics: [{ name: "$t", partitionIndexes: [0, 1, 9] }, {
-      name: "$no",
-      partitionIndexes: 0,
-    }],
+    topics: [
+      { name: "$t", partitionIndexes: [0, 1, 9] },
+      { name: "$no", partitionIndexes: 0 },
+    ],
   });
 
   await check("old epoch in another partition", 1, {});
@@ -366,8 +374,10 @@ async function randomRecords(session: Session): Promise<void> {
         timestamp: pickTime(),
         key: pickText(),
         value: pickText(),
-        headers: Array.from({ length: session.pick(0, 0, 2) }, () =>
-          [session.pick("", "h"), pickText()] as const),
+        headers: Array.from(
+          { length: session.pick(0, 0, 2) },
+          () => [session.pick("", "h"), pickText()] as const,
+        ),
       })),
       { attributes: session.pick(0, ATTRIBUTE.gzip) },
     );
@@ -379,10 +389,10 @@ async function randomRecords(session: Session): Promise<void> {
         session.check(
           "Produce",
           name,
-          produceRequest("$t", [{ index, records: pickBatch() }, {
-            index: index + 1,
-            records: pickBatch(),
-          }]),
+          produceRequest("$t", [
+            { index, records: pickBatch() },
+            { index: index + 1, records: pickBatch() },
+          ]),
         ),
       () =>
         checkFetch(session, name, {

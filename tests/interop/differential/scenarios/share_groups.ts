@@ -38,9 +38,12 @@ export const SHARE_GROUP_SCENARIOS: readonly Scenario[] = [
 const groupId = "$g";
 
 async function describe(session: Session, name: string): Promise<void> {
-  await session.check("ShareGroupDescribe", name, { groupIds: groupId }, {
-    adjust: hideGroupEpochs,
-  });
+  await session.check(
+    "ShareGroupDescribe",
+    name,
+    { groupIds: groupId },
+    { adjust: hideGroupEpochs },
+  );
   await session.check("ListGroups", name, {}, onlyOwn("groups", "groupId"));
 }
 
@@ -114,10 +117,12 @@ async function members(session: Session): Promise<void> {
   await first.heartbeat("no change");
   await first.heartbeat("same subscription", { subscribedTopicNames: "$t" });
   await describe(session, "one share member");
-  await session.check("ShareGroupDescribe", "authorized operations", {
-    groupIds: groupId,
-    includeAuthorizedOperations: true,
-  }, { adjust: hideGroupEpochs });
+  await session.check(
+    "ShareGroupDescribe",
+    "authorized operations",
+    { groupIds: groupId, includeAuthorizedOperations: true },
+    { adjust: hideGroupEpochs },
+  );
   await first.heartbeat("future epoch", { memberEpoch: 99 });
   await first.heartbeat("unknown member", { memberId: "unknown" });
   await first.heartbeat("repeated join", {
@@ -331,10 +336,12 @@ async function settings(session: Session): Promise<void> {
       ...rest,
     });
   const list = (name: string) =>
-    session.check("ListConfigResources", name, { resourceTypes: 32 }, {
-      ...onlyOwn("configResources", "resourceName"),
-      version: 1,
-    });
+    session.check(
+      "ListConfigResources",
+      name,
+      { resourceTypes: 32 },
+      { ...onlyOwn("configResources", "resourceName"), version: 1 },
+    );
   const limit = { name: "share.delivery.count.limit", value: "4" };
   await alter("validation", limit, { validateOnly: true });
   await alter("unknown setting", { name: "unknown", value: "1" });
@@ -344,10 +351,11 @@ async function settings(session: Session): Promise<void> {
   await alter("empty ID", limit, {
     resources: { ...GROUP, resourceName: "", configs: limit },
   });
-  await alter("dead-letter topic", {
-    name: "errors.deadletterqueue.topic.name",
-    value: "dlq.t",
-  }, { validateOnly: true });
+  await alter(
+    "dead-letter topic",
+    { name: "errors.deadletterqueue.topic.name", value: "dlq.t" },
+    { validateOnly: true },
+  );
   await describeSettings(session, "group defaults", null);
   await list("group without settings");
   for (const [name, values] of Object.entries(SETTINGS)) {

@@ -491,9 +491,11 @@ async function transactions(session: Session, level: string): Promise<void> {
   };
   await session.send(
     "Produce",
-    produceRequest("$t", { records: encodeBatch([{}], header) }, {
-      transactionalId: header.transactionalId,
-    }),
+    produceRequest(
+      "$t",
+      { records: encodeBatch([{}], header) },
+      { transactionalId: header.transactionalId },
+    ),
   );
   await member.fetch(`${level} during a transaction`, NO_WAIT);
   await producer.end("for a share group", "abort");

@@ -62,10 +62,14 @@ async function metadata(session: Session): Promise<void> {
       ...rest,
     });
   await check("known", { name: "$t" });
-  await check("authorized operations", { name: "$t" }, {
-    includeTopicAuthorizedOperations: true,
-    includeClusterAuthorizedOperations: true,
-  });
+  await check(
+    "authorized operations",
+    { name: "$t" },
+    {
+      includeTopicAuthorizedOperations: true,
+      includeClusterAuthorizedOperations: true,
+    },
+  );
   await check("duplicate", [{ name: "$t" }, { name: "$t" }]);
   await check("invalid name", [{ name: "a b" }, { name: "" }]);
   await session.check(
@@ -103,10 +107,12 @@ async function creation(session: Session): Promise<void> {
     }
   };
   const validate = (name: string, fields: Message) =>
-    session.check("CreateTopics", name, {
-      validateOnly: true,
-      topics: { ...topic, ...fields },
-    }, { adjust });
+    session.check(
+      "CreateTopics",
+      name,
+      { validateOnly: true, topics: { ...topic, ...fields } },
+      { adjust },
+    );
   for (
     const name of [
       "$a.b",
@@ -147,9 +153,12 @@ async function creation(session: Session): Promise<void> {
     }
   }
   await session.check("CreateTopics", "duplicate", { topics: [topic, topic] });
-  await session.check("CreateTopics", "new and existing", {
-    topics: [topic, { ...topic, name: "$a.b" }],
-  }, { adjust });
+  await session.check(
+    "CreateTopics",
+    "new and existing",
+    { topics: [topic, { ...topic, name: "$a.b" }] },
+    { adjust },
+  );
   await session.awaitTopic("$v");
 }
 
@@ -160,10 +169,11 @@ async function growthAndDeletion(session: Session): Promise<void> {
     session.check("CreatePartitions", name, { topics, timeoutMs, ...rest });
   await grow("unknown topic", { ...topic, name: "$no" });
   await grow("validation", topic, { validateOnly: true });
-  await grow("assignment to an unknown broker", {
-    ...topic,
-    assignments: { brokerIds: 77 },
-  }, { validateOnly: true });
+  await grow(
+    "assignment to an unknown broker",
+    { ...topic, assignments: { brokerIds: 77 } },
+    { validateOnly: true },
+  );
   await grow("duplicate", [topic, topic]);
   for (const count of [-1, 1, 2, 3]) {
     await grow(`count ${count}`, { ...topic, count });
@@ -202,10 +212,11 @@ async function describeSettings(session: Session): Promise<void> {
     });
   await check("topic", {});
   await check("topic, empty list", { configurationKeys: [] });
-  await check("synonyms", { configurationKeys: ["retention.ms", "unknown"] }, {
-    includeSynonyms: true,
-    includeDocumentation: true,
-  });
+  await check(
+    "synonyms",
+    { configurationKeys: ["retention.ms", "unknown"] },
+    { includeSynonyms: true, includeDocumentation: true },
+  );
   await check("unknown topic", { resourceName: "$no" });
   await check("invalid name", { resourceName: "a b" });
   await check("broker", {

@@ -243,18 +243,21 @@ async function transactionStates(session: Session): Promise<void> {
   await producer.produce("sequence gap in a transaction", { baseSequence: 5 });
   await producer.commitOffset("group not added");
   await producer.addOffsets("first");
-  await producer.commitOffset("first", {}, {
-    committedMetadata: "m",
-    committedLeaderEpoch: 7,
-  });
+  await producer.commitOffset(
+    "first",
+    {},
+    { committedMetadata: "m", committedLeaderEpoch: 7 },
+  );
   await producer.commitOffset("unknown member", {
     memberId: "m",
     generationIdOrMemberEpoch: 3,
   });
   await producer.commitOffset("unknown partition", {}, { partitionIndex: 9 });
-  await producer.commitOffset("metadata of 4097 bytes", {}, {
-    committedMetadata: "m".repeat(4097),
-  });
+  await producer.commitOffset(
+    "metadata of 4097 bytes",
+    {},
+    { committedMetadata: "m".repeat(4097) },
+  );
   await probe(session, "open transaction");
   for (
     const filter of [
@@ -302,9 +305,12 @@ async function fencing(session: Session): Promise<void> {
     await producer.end(name, "commit", change);
   };
   for (
-    const change of [{ producerEpoch: 9 }, { producerId: 987654321 }, {
-      transactionalId: "$no",
-    }, { transactionalId: "" }]
+    const change of [
+      { producerEpoch: 9 },
+      { producerId: 987654321 },
+      { transactionalId: "$no" },
+      { transactionalId: "" },
+    ]
   ) await sendAll(describeFields(change), change);
   await new Producer(session).init("takeover");
   await producer.produce("fenced");

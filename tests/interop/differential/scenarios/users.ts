@@ -99,9 +99,12 @@ export const USER_SCENARIOS: readonly Scenario[] = [{
         adjust,
       });
       await session.awaitMetadata();
-      await session.check("DescribeUserScramCredentials", `after ${name}`, {
-        users: user,
-      }, { adjust });
+      await session.check(
+        "DescribeUserScramCredentials",
+        `after ${name}`,
+        { users: user },
+        { adjust },
+      );
     }
     await session.check("DescribeUserScramCredentials", "same user twice", {
       users: [user, user],

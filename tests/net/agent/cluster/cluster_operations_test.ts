@@ -101,11 +101,15 @@ Deno.test("removeNode() waits for a membership change that is in progress", asyn
     },
   } as unknown as Replica;
   await time.settled(
-    removeNode(replica, { node: "c", mode: "do", living: "refused" }, {
-      host: { clock: time, scheduler: time },
-      getLiveness: () => ({ alive: new Set(["a", "b"]), leaving: new Set() }),
-      amend: (plan) => plan,
-    }),
+    removeNode(
+      replica,
+      { node: "c", mode: "do", living: "refused" },
+      {
+        host: { clock: time, scheduler: time },
+        getLiveness: () => ({ alive: new Set(["a", "b"]), leaving: new Set() }),
+        amend: (plan) => plan,
+      },
+    ),
   );
   assert.deepEqual(changes, [{ kind: "remove", id: "c" }]);
 });
@@ -127,11 +131,15 @@ Deno.test("removeNode() refuses another node, or less tolerance, than its previe
       changeMembership: () => Promise.resolve({ ok: true }),
     };
     return time.settled(
-      removeNode(replica, { node: "d", living: "removed", ...request }, {
-        host: { clock: time, scheduler: time },
-        getLiveness: () => ({ leaving: new Set() }),
-        amend: (plan) => plan,
-      }),
+      removeNode(
+        replica,
+        { node: "d", living: "removed", ...request },
+        {
+          host: { clock: time, scheduler: time },
+          getLiveness: () => ({ leaving: new Set() }),
+          amend: (plan) => plan,
+        },
+      ),
     );
   };
   const ids = ["a", "b", "c", "d1"];

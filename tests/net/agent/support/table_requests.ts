@@ -40,9 +40,11 @@ const PAGED_CALLS = new Set(
 
 /** Further requests of some calls. Every call also gets one that selects everything. */
 const CALL_VARIANTS: Record<string, object[]> = {
-  "Logs/List": [{ order: 1 }, { order: 2, mergePartitions: true }, {
-    contains: "none",
-  }],
+  "Logs/List": [
+    { order: 1 },
+    { order: 2, mergePartitions: true },
+    { contains: "none" },
+  ],
   "Logs/Describe": [{ name: "topic-0" }],
   "Topics/Describe": [{ name: "topic-0", includePartitions: true }],
   "Groups/List": [{ filter: { topic: "none" } }],

@@ -43,10 +43,10 @@ Deno.test("compressed and text-encoded HTTP calls", async (t) => {
           });
           const body = gzipSync(PRODUCE);
           const good = await post(address, "Produce", encodedAs("gzip"), body);
-          assert.deepEqual([good.status, JSON.parse(good.text).offset], [
-            200,
-            "0",
-          ]);
+          assert.deepEqual(
+            [good.status, JSON.parse(good.text).offset],
+            [200, "0"],
+          );
           const bad = await post(address, "Produce", encodedAs("br"), body);
           assert.equal(bad.status, 501);
           assert.equal(JSON.parse(bad.text).code, "unimplemented");

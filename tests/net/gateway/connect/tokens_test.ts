@@ -94,9 +94,11 @@ Deno.test("a token authenticates its subject until it expires or is revoked", ()
     const { tokensFile, tokens: { root, nobody, expired }, call } = fixture;
     assert.ok(!Deno.readTextFileSync(tokensFile).includes(root));
     const produce = (token: string) =>
-      call("Produce", { authorization: `Bearer ${token}` }, {
-        body: '{"record":{"value":"aGk="}}',
-      });
+      call(
+        "Produce",
+        { authorization: `Bearer ${token}` },
+        { body: '{"record":{"value":"aGk="}}' },
+      );
     assert.equal((await produce(root)).status, 200);
     assert.equal((await produce(nobody)).status, 403);
     assert.equal((await produce(expired)).status, 401);

@@ -128,11 +128,11 @@ testAgent(
     );
   },
   {
-    limits: [{ subject: "alice", resource: "bytes", max: 5_000 }, {
-      subject: "*",
-      resource: "requests",
-      max: 900,
-    }, { subject: "bob", resource: "logs", max: 3 }],
+    limits: [
+      { subject: "alice", resource: "bytes", max: 5_000 },
+      { subject: "*", resource: "requests", max: 900 },
+      { subject: "bob", resource: "logs", max: 3 },
+    ],
   },
 );
 
@@ -159,18 +159,18 @@ testAgent("ListOffsets reports all records as local", async (kafka, client) => {
 testAgent(
   "a setting without an effect is accepted, logged and documented",
   async (kafka, _client, lines) => {
-    const configs = [{ name: "flush.ms", value: "5" }, {
-      name: "retention.ms",
-      value: "5",
-    }];
+    const configs = [
+      { name: "flush.ms", value: "5" },
+      { name: "retention.ms", value: "5" },
+    ];
     const topics = [{ name: "orders", replicationFactor: 3, configs }];
     await kafka.request(CREATE_TOPICS, 7, { topics, validateOnly: true });
     assert.doesNotMatch(lines.join("\n"), /no effect/);
     await kafka.request(CREATE_TOPICS, 7, { topics });
-    const changes = [{ name: "compression.type", value: "lz4" }, {
-      name: "unknown.key",
-      configOperation: 1,
-    }];
+    const changes = [
+      { name: "compression.type", value: "lz4" },
+      { name: "unknown.key", configOperation: 1 },
+    ];
     const altered = await kafka.request(INCREMENTAL_ALTER_CONFIGS, 1, {
       resources: [{ ...ORDERS, configs: changes }],
     });

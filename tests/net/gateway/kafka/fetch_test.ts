@@ -94,9 +94,10 @@ testBroker(
 testBroker("a response has at most 8 MiB", async (broker) => {
   const batch = batchOf(["x".repeat(1_000_000)]);
   for (let count = 0; count < 10; count++) await broker.produce("a", batch);
-  const [{ records }] = await broker.fetch({ a: 0 }, {
-    partitionMaxBytes: 2 ** 30,
-  });
+  const [{ records }] = await broker.fetch(
+    { a: 0 },
+    { partitionMaxBytes: 2 ** 30 },
+  );
   assert.ok(records.length > 2 ** 21 && records.length <= 2 ** 23);
 });
 
@@ -170,10 +171,10 @@ testBroker("a fetch waits for a cold read", async (broker) => {
 testBroker(
   "a fetch that waits for more bytes returns if a read fails",
   async (broker) => {
-    const response = broker.startFetch({ a: 0 }, {
-      ...LONG_WAIT,
-      minBytes: 1_000,
-    });
+    const response = broker.startFetch(
+      { a: 0 },
+      { ...LONG_WAIT, minBytes: 1_000 },
+    );
     await broker.produce("a", batchOf(["x"]));
     await assertWaiting(broker, response);
     broker.intercept = () => {

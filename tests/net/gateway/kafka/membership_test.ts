@@ -54,11 +54,10 @@ Deno.test("membershipRoutes() take a member through its life in every version", 
           memberId,
         });
       }
-      assert.deepEqual([joined.errorCode, joined.protocolName, joined.leader], [
-        0,
-        "range",
-        memberId,
-      ]);
+      assert.deepEqual(
+        [joined.errorCode, joined.protocolName, joined.leader],
+        [0, "range", memberId],
+      );
       assert.deepEqual(joined.members, [{
         memberId,
         groupInstanceId: null,
@@ -77,11 +76,10 @@ Deno.test("membershipRoutes() take a member through its life in every version", 
         members: [{ memberId }],
       });
       const after = await client.request(HEARTBEAT, version % 5, member);
-      assert.deepEqual([before.errorCode, left.errorCode, after.errorCode], [
-        0,
-        0,
-        25,
-      ]);
+      assert.deepEqual(
+        [before.errorCode, left.errorCode, after.errorCode],
+        [0, 0, 25],
+      );
       assert.deepEqual(
         left.members.map(({ errorCode }) => errorCode),
         version % 6 >= 3 ? [0] : [],

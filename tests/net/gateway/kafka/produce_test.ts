@@ -76,9 +76,10 @@ testBroker("Produce identifies the records without a key", async (broker) => {
       keys.map((key) => ({ key: Uint8Array.from(key, () => 1), value })),
     );
     const stored = { baseOffset: 0, count: keys.length, recordsStart: 0 };
-    const records = encodeBatch({ ...stored, buffer, appendTimeMs: 1 }, {
-      timestampType: "CreateTime",
-    });
+    const records = encodeBatch(
+      { ...stored, buffer, appendTimeMs: 1 },
+      { timestampType: "CreateTime" },
+    );
     const topics = [{ name: "keyed", partitions: [{ records }] }];
     const response = await broker.settled(
       broker.start(PRODUCE, { acks: -1, topics }),

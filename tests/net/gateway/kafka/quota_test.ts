@@ -99,10 +99,10 @@ testBroker(
     const fetch = () => broker.settled(consumer.request(FETCH, request));
     for (const seconds of [2, 1]) {
       const { topics, throttleTimeMs } = await fetch();
-      assert.deepEqual([topics, Math.round(throttleTimeMs / 1_000)], [
-        [],
-        seconds,
-      ]);
+      assert.deepEqual(
+        [topics, Math.round(throttleTimeMs / 1_000)],
+        [[], seconds],
+      );
     }
     const { topics } = await fetch();
     assert.deepEqual(valuesOf(topics[0]!.partitions[0]!.records), ["wanted"]);

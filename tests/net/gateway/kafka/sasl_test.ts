@@ -174,113 +174,124 @@ function testSteps(
   });
 }
 
-testSteps("a Kafka client logs in with a password", {}, {
-  async "a wrong password is audited and counted"(
-    { client, readAudit, readMetrics },
-  ) {
-    await assert.rejects(logIn(client, { password: "guess" }), WRONG);
-    await assertClosed(client);
-    assert.match(readAudit(), /denied.*SaslAuthenticate.*alice/);
-    assert.doesNotMatch(readAudit(), /salt|storedKey|serverKey/);
-    assert.match(await readMetrics(), /^proglog_kafka_failed_logins_total 1$/m);
-  },
-  "an unknown user gets the same error": ({ client }) =>
-    assert.rejects(logIn(client, { user: "mallory" }), WRONG),
-  ...Object.fromEntries([256, 512].flatMap((bits) =>
-    [0, 1].map((version) => [
-      `SHA-${bits} with handshake version ${version} and an escaped name`,
+testSteps(
+  "a Kafka client logs in with a password",
+  {},
+  {
+    async "a wrong password is audited and counted"(
+      { client, readAudit, readMetrics },
+    ) {
+      await assert.rejects(logIn(client, { password: "guess" }), WRONG);
+      await assertClosed(client);
+      assert.match(readAudit(), /denied.*SaslAuthenticate.*alice/);
+      assert.doesNotMatch(readAudit(), /salt|storedKey|serverKey/);
+      assert.match(
+        await readMetrics(),
+        /^proglog_kafka_failed_logins_total 1$/m,
+      );
+    },
+    "an unknown user gets the same error": ({ client }) =>
+      assert.rejects(logIn(client, { user: "mallory" }), WRONG),
+    ...Object.fromEntries([256, 512].flatMap((bits) =>
+      [0, 1].map((version) => [
+        `SHA-${bits} with handshake version ${version} and an escaped name`,
+        async ({ root, client }: Fixture) => {
+          await setPassword(root, ODD_NAME);
+          await logIn(client, { user: ODD_NAME, bits, version });
+          await assertServed(client);
+        },
+      ])
+    )),
+    "a wrong password closes a connection of version 0": ({ client }) =>
+      assert.rejects(
+        logIn(client, { password: "guess", version: 0 }),
+        ConnectionClosedError,
+      ),
+    "an empty name gets an error": ({ client }) =>
+      assert.rejects(logIn(client, { user: "" }), /58 Invalid SCRAM/),
+    "the repeated nonce of old librdkafka is accepted": ({ client }) =>
+      logIn(client, { getNonce: (nonce) => `own${nonce}` }),
+    "a proof needs the server's nonce": ({ client }) =>
+      assert.rejects(
+        logIn(client, { getNonce: () => "own" }),
+        /nonce does not match/,
+      ),
+    "half an exchange gives no access": ({ client }) =>
+      assert.rejects(
+        logIn(client, { getNonce: () => assertServed(client) }),
+        ConnectionClosedError,
+      ),
+    ...Object.fromEntries([["changes", "new"], ["is set again", PASSWORD]].map((
+      [event, password],
+    ) => [
+      `a password that ${event} during the exchange closes the connection without an error code`,
       async ({ root, client }: Fixture) => {
-        await setPassword(root, ODD_NAME);
-        await logIn(client, { user: ODD_NAME, bits, version });
-        await assertServed(client);
+        await logIn(client, {
+          getNonce: (nonce) =>
+            setPassword(root, "alice", { password }).then(() => nonce),
+        });
+        await assertClosed(client);
       },
-    ])
-  )),
-  "a wrong password closes a connection of version 0": ({ client }) =>
-    assert.rejects(
-      logIn(client, { password: "guess", version: 0 }),
-      ConnectionClosedError,
-    ),
-  "an empty name gets an error": ({ client }) =>
-    assert.rejects(logIn(client, { user: "" }), /58 Invalid SCRAM/),
-  "the repeated nonce of old librdkafka is accepted": ({ client }) =>
-    logIn(client, { getNonce: (nonce) => `own${nonce}` }),
-  "a proof needs the server's nonce": ({ client }) =>
-    assert.rejects(
-      logIn(client, { getNonce: () => "own" }),
-      /nonce does not match/,
-    ),
-  "half an exchange gives no access": ({ client }) =>
-    assert.rejects(
-      logIn(client, { getNonce: () => assertServed(client) }),
-      ConnectionClosedError,
-    ),
-  ...Object.fromEntries([["changes", "new"], ["is set again", PASSWORD]].map((
-    [event, password],
-  ) => [
-    `a password that ${event} during the exchange closes the connection without an error code`,
-    async ({ root, client }: Fixture) => {
-      await logIn(client, {
-        getNonce: (nonce) =>
-          setPassword(root, "alice", { password }).then(() => nonce),
-      });
+    ])),
+    "the user must match a client certificate": ({ root }) =>
+      assert.rejects(logIn(root), /certificate belongs to the user "root"/),
+    async "PLAIN accepts the password of either mechanism"({ root, client }) {
+      await setPassword(root, "user", { password: "other", sizes: [256] });
+      await setPassword(root, "user", { sizes: [512] });
+      for (const password of ["other", PASSWORD]) {
+        assert.equal(await client.logIn(password), 0);
+      }
+      await assertServed(client);
+      assert.equal(await client.logIn("guess"), 58);
       await assertClosed(client);
     },
-  ])),
-  "the user must match a client certificate": ({ root }) =>
-    assert.rejects(logIn(root), /certificate belongs to the user "root"/),
-  async "PLAIN accepts the password of either mechanism"({ root, client }) {
-    await setPassword(root, "user", { password: "other", sizes: [256] });
-    await setPassword(root, "user", { sizes: [512] });
-    for (const password of ["other", PASSWORD]) {
-      assert.equal(await client.logIn(password), 0);
-    }
-    await assertServed(client);
-    assert.equal(await client.logIn("guess"), 58);
-    await assertClosed(client);
+    async "re-authentication keeps the subject"({ root, client }) {
+      await setPassword(root, "bob");
+      await logIn(client);
+      await logIn(client);
+      await assertServed(client);
+      await assert.rejects(logIn(client, { user: "bob" }), /58 .*first login/);
+      await assertClosed(client);
+    },
+    async "re-authentication keeps the mechanism"({ client }) {
+      await logIn(client);
+      await assert.rejects(logIn(client, { bits: 512 }), /handshake 33/);
+    },
+    async "a new password ends the connection"({ root, client }) {
+      await logIn(client);
+      await setPassword(root, "alice", { password: "new" });
+      await assertClosed(client);
+    },
+    async "a new quota throttles the open connection"({ root, client }) {
+      await logIn(client);
+      const alter = async (caller: KafkaClient, entityName: string) =>
+        (await caller.request(admin.ALTER_CLIENT_QUOTAS, 1, {
+          entries: [{
+            entity: [{ entityType: "user", entityName }],
+            changes: [{ key: "request_rate", value: 1 }],
+          }],
+        })).entries[0].errorCode;
+      assert.equal(await alter(client, "alice"), 31);
+      assert.equal(await alter(root, "*"), 42);
+      assert.equal(await alter(root, "alice"), 0);
+      const responses = await Promise.all(
+        [0, 1].map(() => client.request(DESCRIBE_CLUSTER, 0, {})),
+      );
+      assert.ok(responses[1].throttleTimeMs > 0);
+    },
   },
-  async "re-authentication keeps the subject"({ root, client }) {
-    await setPassword(root, "bob");
-    await logIn(client);
-    await logIn(client);
-    await assertServed(client);
-    await assert.rejects(logIn(client, { user: "bob" }), /58 .*first login/);
-    await assertClosed(client);
-  },
-  async "re-authentication keeps the mechanism"({ client }) {
-    await logIn(client);
-    await assert.rejects(logIn(client, { bits: 512 }), /handshake 33/);
-  },
-  async "a new password ends the connection"({ root, client }) {
-    await logIn(client);
-    await setPassword(root, "alice", { password: "new" });
-    await assertClosed(client);
-  },
-  async "a new quota throttles the open connection"({ root, client }) {
-    await logIn(client);
-    const alter = async (caller: KafkaClient, entityName: string) =>
-      (await caller.request(admin.ALTER_CLIENT_QUOTAS, 1, {
-        entries: [{
-          entity: [{ entityType: "user", entityName }],
-          changes: [{ key: "request_rate", value: 1 }],
-        }],
-      })).entries[0].errorCode;
-    assert.equal(await alter(client, "alice"), 31);
-    assert.equal(await alter(root, "*"), 42);
-    assert.equal(await alter(root, "alice"), 0);
-    const responses = await Promise.all(
-      [0, 1].map(() => client.request(DESCRIBE_CLUSTER, 0, {})),
-    );
-    assert.ok(responses[1].throttleTimeMs > 0);
-  },
-});
+);
 
-testSteps("a SASL session has a lifetime", { kafkaSessionLifetimeMs: 20 }, {
-  async "after it, only re-authentication is served"({ client }) {
-    await logIn(client);
-    await sleep(30);
-    await logIn(client);
-    await sleep(30);
-    await assertClosed(client);
+testSteps(
+  "a SASL session has a lifetime",
+  { kafkaSessionLifetimeMs: 20 },
+  {
+    async "after it, only re-authentication is served"({ client }) {
+      await logIn(client);
+      await sleep(30);
+      await logIn(client);
+      await sleep(30);
+      await assertClosed(client);
+    },
   },
-});
+);

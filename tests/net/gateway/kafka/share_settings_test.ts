@@ -57,9 +57,10 @@ function produce(broker, records) {
   const batch = { baseOffset: 0, count: records.length, recordsStart: 0 };
   return broker.produce(
     "a",
-    encodeBatch({ ...batch, buffer, appendTimeMs: 1 }, {
-      timestampType: "CreateTime",
-    }),
+    encodeBatch(
+      { ...batch, buffer, appendTimeMs: 1 },
+      { timestampType: "CreateTime" },
+    ),
   );
 }
 

@@ -112,10 +112,10 @@ Deno.test("unary() rejects with the status that a handler throws, including deta
 
 Deno.test("unary() rejects with INTERNAL and hides the cause of an unknown handler error", async () => {
   const logged: unknown[] = [];
-  const pair = pairWith({
-    kind: "unary",
-    handle: () => Promise.reject(new TypeError("secret")),
-  }, { onHandlerError: (error) => logged.push(error) });
+  const pair = pairWith(
+    { kind: "unary", handle: () => Promise.reject(new TypeError("secret")) },
+    { onHandlerError: (error) => logged.push(error) },
+  );
   const error = await expectStatus(pair.client.unary("/t/M", text("")));
   assert.equal(error.code, STATUS.INTERNAL);
   assert.ok(!error.message.includes("secret"));
@@ -157,13 +157,16 @@ Deno.test("the intercept hook rejects a call before its handler runs", async () 
 
 Deno.test("the onCallEnd hook receives the status code of each call once", async () => {
   const ended: number[] = [];
-  const pair = pairWith({
-    kind: "unary",
-    handle: (request) => {
-      if (request.length > 0) return request;
-      throw new StatusError(STATUS.ABORTED, "");
+  const pair = pairWith(
+    {
+      kind: "unary",
+      handle: (request) => {
+        if (request.length > 0) return request;
+        throw new StatusError(STATUS.ABORTED, "");
+      },
     },
-  }, { onCallEnd: (_call, code) => ended.push(code) });
+    { onCallEnd: (_call, code) => ended.push(code) },
+  );
   await pair.client.unary("/t/M", text("x"));
   await expectStatus(pair.client.unary("/t/M", text("")));
   assert.deepEqual(ended, [STATUS.OK, STATUS.ABORTED]);
@@ -177,9 +180,10 @@ Deno.test("unary() rejects with UNIMPLEMENTED for an unknown method", async () =
 });
 
 Deno.test("the server rejects an oversized message and reports its size and the limit", async () => {
-  const pair = pairWith({ kind: "unary", handle: (request) => request }, {
-    messageSizeMaxBytes: 10,
-  });
+  const pair = pairWith(
+    { kind: "unary", handle: (request) => request },
+    { messageSizeMaxBytes: 10 },
+  );
   const error = await expectStatus(
     pair.client.unary("/t/M", new Uint8Array(11)),
   );
@@ -188,19 +192,20 @@ Deno.test("the server rejects an oversized message and reports its size and the 
 });
 
 Deno.test("the client rejects an oversized message and ends the call", async () => {
-  const pair = pairWith({
-    kind: "unary",
-    handle: () => new Uint8Array(11),
-  }, { clientMessageSizeMaxBytes: 10 });
+  const pair = pairWith(
+    { kind: "unary", handle: () => new Uint8Array(11) },
+    { clientMessageSizeMaxBytes: 10 },
+  );
   const error = await expectStatus(pair.client.unary("/t/M", text("")));
   assert.equal(error.code, STATUS.RESOURCE_EXHAUSTED);
   assert.equal(pair.client.callCount, 0);
 });
 
 Deno.test("gzip works in both directions when it is enabled", async () => {
-  const pair = pairWith({ kind: "unary", handle: (request) => request }, {
-    responseCompression: "gzip",
-  });
+  const pair = pairWith(
+    { kind: "unary", handle: (request) => request },
+    { responseCompression: "gzip" },
+  );
   let head: Metadata | undefined;
   const message = new Uint8Array(100_000).fill(7);
   const response = await pair.client.unary("/t/M", message, {

@@ -50,8 +50,8 @@ Deno.test("decompress() rejects corrupt data and the identity encoding", () => {
 const RETENTION = `
   import { compress, CompressedMessage, Inflater, InflateSemaphore }
     from "${
-  import.meta.resolve("../../../../net/protocol/grpc/compression.ts")
-}";
+      import.meta.resolve("../../../../net/protocol/grpc/compression.ts")
+    }";
   const inflater = new Inflater(new InflateSemaphore());
   const message = new CompressedMessage(compress(new Uint8Array(1e6)), {
     compression: "gzip",

@@ -71,12 +71,15 @@ for (
       "grpc-accept-encoding": "gzip, identity",
     });
     assert.ok(result.ok);
-    assert.deepEqual({ ...result.head, headerListBytes: 0 }, {
-      headerListBytes: 0,
-      path: "/a/B",
-      timeoutMs: 2_000,
-      compression: "gzip",
-      acceptsGzip: true,
-    });
+    assert.deepEqual(
+      { ...result.head, headerListBytes: 0 },
+      {
+        headerListBytes: 0,
+        path: "/a/B",
+        timeoutMs: 2_000,
+        compression: "gzip",
+        acceptsGzip: true,
+      },
+    );
   });
 }

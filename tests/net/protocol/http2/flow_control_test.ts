@@ -222,11 +222,10 @@ Deno.test("releaseCredit() doubles stream windows within the stream and connecti
     }
     return collectBody(settle(pair).server).length;
   };
-  assert.deepEqual([windowReached(), windowReached(), windowReached()], [
-    4_000,
-    2_000,
-    1_000,
-  ]);
+  assert.deepEqual(
+    [windowReached(), windowReached(), windowReached()],
+    [4_000, 2_000, 1_000],
+  );
   pair.client.reset(1, CANCEL);
   assert.equal(windowReached(), 4_000, "a closed stream returns its growth");
 });

@@ -69,10 +69,11 @@ const MESSAGE_RULES: readonly Rule[] = [
   {
     name: "8.5 CONNECT with a :path",
     input: [
-      requestWith([[":method", "CONNECT"], [":path", "/"], [
-        ":authority",
-        "a:1",
-      ]]),
+      requestWith([
+        [":method", "CONNECT"],
+        [":path", "/"],
+        [":authority", "a:1"],
+      ]),
     ],
     verdict: streamError(1, PROTOCOL_ERROR),
   },

@@ -259,12 +259,10 @@ Deno.test("ServerConnection holds no shared memory while it is throttled", () =>
   fixture.time.advance(IDLE_TIMEOUT_MS);
   fixture.connection.ping();
   const { order, isPaused, isClosed, heldBytes } = fixture;
-  assert.deepEqual([order, isPaused, isClosed, heldBytes], [
-    "",
-    true,
-    false,
-    0,
-  ]);
+  assert.deepEqual(
+    [order, isPaused, isClosed, heldBytes],
+    ["", true, false, 0],
+  );
   fixture.time.advance(IDLE_TIMEOUT_MS);
   assert.deepEqual([fixture.order, fixture.isPaused], ["a", false]);
 });
@@ -278,10 +276,10 @@ Deno.test("ServerConnection bounds what a disconnected client leaves behind", ()
   throttled.throttleMs = 2 * IDLE_TIMEOUT_MS;
   throttled.send("b");
   for (
-    const [fixture, reason] of [[waiter, /memory/], [
-      throttled,
-      /quota/,
-    ]] as const
+    const [fixture, reason] of [
+      [waiter, /memory/],
+      [throttled, /quota/],
+    ] as const
   ) {
     fixture.disconnect();
     assert.deepEqual([fixture.order, fixture.time.timerCount], ["", 0]);
@@ -301,11 +299,10 @@ Deno.test("ServerConnection completes only the pipelined requests of a client th
   assert.equal(waiting.signal.aborted, true);
   assert.equal(fixture.started.get("a")!.signal.aborted, false);
   await fixture.respond("a");
-  assert.deepEqual([fixture.errors, fixture.read(), fixture.heldBytes], [
-    [],
-    "",
-    0,
-  ]);
+  assert.deepEqual(
+    [fixture.errors, fixture.read(), fixture.heldBytes],
+    [[], "", 0],
+  );
 });
 
 Deno.test("ServerConnection sends no later response after a handler fails", async () => {
@@ -315,9 +312,12 @@ Deno.test("ServerConnection sends no later response after a handler fails", asyn
   await fixture.respond("b");
   fixture.started.get("a")!.reject(error);
   await settle();
-  assert.deepEqual([fixture.isClosed, fixture.errors, fixture.read()], [true, [
-    error,
-  ], ""]);
+  assert.deepEqual(
+    [fixture.isClosed, fixture.errors, fixture.read()],
+    [true, [
+      error,
+    ], ""],
+  );
 });
 
 Deno.test("ServerConnection reports the bug of a handler whose client has left", async () => {
@@ -336,11 +336,10 @@ Deno.test("ServerConnection responds to the requests before an oversized one, th
   fixture.receive(Uint8Array.of(2, 0, 0, 1));
   fixture.send("b");
   await fixture.respond("a");
-  assert.deepEqual([fixture.order, fixture.read(), fixture.errors.length], [
-    "a",
-    "a",
-    1,
-  ]);
+  assert.deepEqual(
+    [fixture.order, fixture.read(), fixture.errors.length],
+    ["a", "a", 1],
+  );
   assert.equal(fixture.connection.isDone, true);
   fixture.time.advance(1_000);
   assert.equal(fixture.isClosed, true);
@@ -354,21 +353,20 @@ Deno.test("drain() waits for pipelined requests and aborts a waiting one", async
   assert.deepEqual([producer.isClosed, consumer.isClosed], [false, true]);
   assert.equal(consumer.started.get("X")!.signal.aborted, true);
   await producer.respond("a");
-  assert.deepEqual([
-    producer.order,
-    producer.read(),
-    producer.connection.isDone,
-  ], ["a", "a", true]);
+  assert.deepEqual(
+    [producer.order, producer.read(), producer.connection.isDone],
+    ["a", "a", true],
+  );
 });
 
 Deno.test("ping() closes an idle connection, but not one whose request waits", () => {
   const [idle, waiting] = [new Fixture(), new Fixture()];
   waiting.send("X");
   for (
-    const [delayMs, isClosed] of [[IDLE_TIMEOUT_MS - 1, false], [
-      1,
-      true,
-    ]] as const
+    const [delayMs, isClosed] of [
+      [IDLE_TIMEOUT_MS - 1, false],
+      [1, true],
+    ] as const
   ) {
     for (const { time, connection } of [idle, waiting]) {
       time.advance(delayMs);

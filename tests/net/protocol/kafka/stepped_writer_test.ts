@@ -56,9 +56,11 @@ Deno.test("readInSteps() agrees with read(), and rejects a truncated message", (
     const topics = [300, 0, 2].map(createTopic);
     const isFlexible = version >= METADATA.flexibleVersionMin;
     const message = concatBytes(
-      encodeResponse(METADATA, { apiVersion: version, correlationId: 7 }, {
-        topics,
-      }),
+      encodeResponse(
+        METADATA,
+        { apiVersion: version, correlationId: 7 },
+        { topics },
+      ),
     );
     const open = (end?: number) =>
       new MessageReader(message.subarray(isFlexible ? 5 : 4, end), {

@@ -39,11 +39,14 @@ async function build(lines: readonly string[], model = MODEL_TEMPLATE) {
   const guard = new TopicGuard(file, replica, { nodeName: "n1" });
   const ask = (permission: string) => {
     const [{ resource, action }] = parseRule(`allow al ${permission}`);
-    return explain({ guard, replica }, {
-      subject: "al",
-      action,
-      resource: { ...resource, log: resource.log?.name },
-    });
+    return explain(
+      { guard, replica },
+      {
+        subject: "al",
+        action,
+        resource: { ...resource, log: resource.log?.name },
+      },
+    );
   };
   return { access, guard, rules: guard.rules, ask };
 }

@@ -75,9 +75,11 @@ Deno.test("a denial by expired rules is retriable", async () => {
   ];
   const getStatuses = () =>
     cluster.settled(
-      Promise.all(requests.map(async ({ forms: [form] }) =>
-        (await form.send(follower, "alice")).status
-      )),
+      Promise.all(
+        requests.map(async ({ forms: [form] }) =>
+          (await form.send(follower, "alice")).status
+        ),
+      ),
     );
   assert.deepEqual(await getStatuses(), ["UNAVAILABLE", "UNAVAILABLE"]);
   world.heal();

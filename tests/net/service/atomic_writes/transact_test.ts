@@ -193,10 +193,10 @@ Deno.test("transact() partitions by key, and erases a key in every partition", (
       await topic.produce({ key: "k", value: "2" }, { partition });
       const write = (records) =>
         client.transact({ appends: [{ topic: TOPIC, records }] });
-      const [value, tombstone] = [{ key: "k", value: "3" }, {
-        key: "k",
-        tombstone: true,
-      }];
+      const [value, tombstone] = [
+        { key: "k", value: "3" },
+        { key: "k", tombstone: true },
+      ];
       await assert.rejects(write([tombstone, value]), /both deletes and sets/);
       assert.deepEqual((await write(value)).offsets, [1]);
       assert.deepEqual((await write(tombstone)).offsets, [2]);

@@ -40,11 +40,10 @@ function setUp(rules: LimitRule[] = []) {
 
 Deno.test("findLimit() prefers a subject's limit to the default, and then a quota to --limit", () => {
   const { quotas, set } = setUp();
-  const rules: LimitRule[] = [{ subject: "*", resource: "logs", max: 1 }, {
-    subject: "alice",
-    resource: "logs",
-    max: 2,
-  }];
+  const rules: LimitRule[] = [
+    { subject: "*", resource: "logs", max: 1 },
+    { subject: "alice", resource: "logs", max: 2 },
+  ];
   const find = () =>
     ["alice", "bob"].map((name) => findLimit({ rules, quotas }, name, "logs"));
   assert.deepEqual(find(), [2, 1]);

@@ -29,10 +29,7 @@ Deno.test("executeJobChange() reports an unknown outcome if a change fails after
   try {
     assert.equal(outcomeOf(await change([0])), "not_done");
     const damage = await change([0, 1]);
-    assert.deepEqual([damage.code, outcomeOf(damage)], [
-      "corrupt",
-      "unknown",
-    ]);
+    assert.deepEqual([damage.code, outcomeOf(damage)], ["corrupt", "unknown"]);
     // A client would repeat the request after this error.
     failure = archiveTimeoutError("s3://logs");
     const timeout = await change([0, 2]);

@@ -28,10 +28,10 @@ async function createTopic(client): Promise<void> {
 
 /** Appends a tombstone and a value, and waits until compaction has removed the tombstone. */
 async function deleteKey(client, key: string): Promise<void> {
-  await client.produce([{ key, tombstone: true }, {
-    key: `after ${key}`,
-    value: "1",
-  }], { log });
+  await client.produce([
+    { key, tombstone: true },
+    { key: `after ${key}`, value: "1" },
+  ], { log });
   await client.storage.erase();
   await until("the tombstone is removed", async () => {
     const records = await Array.fromAsync(client.records({ log, key }));

@@ -37,10 +37,10 @@ Deno.test("RetryState waits until the deadline for the successor of a leader tha
 
 Deno.test("RetryState retries a failure of the archive, but returns it before the deadline can hide it", async () => {
   const { error, seconds } = await failToConnect("archive");
-  assert.deepEqual([error.details.kind, error.outcome], [
-    "archive",
-    "not_done",
-  ]);
+  assert.deepEqual(
+    [error.details.kind, error.outcome],
+    ["archive", "not_done"],
+  );
   assert.equal(seconds, 9);
 });
 

@@ -163,14 +163,17 @@ Deno.test("FrameReader throws only `corrupt` for arbitrary input", async () => {
 
 Deno.test("decodeHello() reverses encodeHello() and rejects truncated input", async () => {
   const text = fc.string({ unit: "grapheme", maxLength: 30 });
-  const hello = fc.record({
-    lane: fc.constantFrom(...LANES),
-    clusterId: text,
-    from: text,
-    to: text,
-    processId: text,
-    address: text,
-  }, { noNullPrototype: true });
+  const hello = fc.record(
+    {
+      lane: fc.constantFrom(...LANES),
+      clusterId: text,
+      from: text,
+      to: text,
+      processId: text,
+      address: text,
+    },
+    { noNullPrototype: true },
+  );
   await fc.assert(
     fc.property(hello, fc.nat(), (hello, cut) => {
       const bytes = encodeHello(hello);

@@ -142,7 +142,7 @@ export class AccessModel {
       if (confirmed < 0) return [];
       return logins.filter((login) =>
         permits(this.revisions[confirmed], login, "consume") !==
-          permits(this.revisions[this.revision], login, "consume")
+        permits(this.revisions[this.revision], login, "consume")
       ).map((login) => ({ host, login }));
     });
   }

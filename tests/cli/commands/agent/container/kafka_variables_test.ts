@@ -7,12 +7,11 @@ function translate(pairs: string, { file = {}, ...node } = {}) {
   const variables = pairs.trim().split(/\s+/).map((pair) =>
     `KAFKA_${pair}`.split(/=(.*)/)
   );
-  const result = translateKafkaVariables(Object.fromEntries(variables), {
-    hostName: "c0ffee",
-    isStandalone: true,
-    isUnconfigured: false,
-    ...node,
-  }, { path: "server.properties", properties: new Map(Object.entries(file)) });
+  const result = translateKafkaVariables(
+    Object.fromEntries(variables),
+    { hostName: "c0ffee", isStandalone: true, isUnconfigured: false, ...node },
+    { path: "server.properties", properties: new Map(Object.entries(file)) },
+  );
   const texts = Object.entries(result?.settings ?? {}).map((
     [name, { text }],
   ) => [name, text]);

@@ -16,12 +16,14 @@ const choose = (mounts, { logDirectories = [], files = [] } = {}) =>
 
 Deno.test("chooseVolume() uses the volume that was mounted for Kafka", () => {
   for (
-    const [path, logDirectories] of [["/bitnami", []], [
-      "/var/lib/redpanda",
-      [],
-    ], ["/var/lib/kafka/data", [
-      "/tmp/logs",
-    ]], ["/data", ["/data/logs"]]]
+    const [path, logDirectories] of [
+      ["/bitnami", []],
+      ["/var/lib/redpanda", []],
+      ["/var/lib/kafka/data", [
+        "/tmp/logs",
+      ]],
+      ["/data", ["/data/logs"]],
+    ]
   ) {
     assert.deepEqual(
       choose(BASE + mount("/data/log") + mount(path), { logDirectories }),

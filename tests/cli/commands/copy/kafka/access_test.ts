@@ -99,10 +99,13 @@ Deno.test("copyAccess() never widens a rule", (t) =>
           max,
         });
       }
-      const quotas = [["a", 200], ["b", 50.5], ["c", 3e6], ["d", 7], [
-        null,
-        4e6,
-      ]];
+      const quotas = [
+        ["a", 200],
+        ["b", 50.5],
+        ["c", 3e6],
+        ["d", 7],
+        [null, 4e6],
+      ];
       assert.deepEqual((await copy(root, { quotas })).changes, [
         "quota b produce-bytes=50",
         "quota d produce-bytes=7",

@@ -31,10 +31,10 @@ Deno.test("a copy gives no verdict between two writes of a slow producer", async
       storedBatch([record(partition.endOffset)]),
     );
   const run = () =>
-    runOnce({ source, client: cluster.client }, {
-      selection: "slow",
-      quietMs: 2_000,
-    });
+    runOnce(
+      { source, client: cluster.client },
+      { selection: "slow", quietMs: 2_000 },
+    );
   write();
   const producer = setInterval(write, 1_000);
   const { exitCode } = await run().finally(() => clearInterval(producer));

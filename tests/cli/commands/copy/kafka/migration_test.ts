@@ -93,10 +93,11 @@ class Migration {
         1,
         () =>
           this.copy({
-            include: this.#pick([["deletions"], ["settings"], [
-              "deletions",
-              "settings",
-            ]]),
+            include: this.#pick([
+              ["deletions"],
+              ["settings"],
+              ["deletions", "settings"],
+            ]),
           }),
       ],
       produce: [

@@ -138,10 +138,10 @@ Deno.test("ClusterCopy and another run", async (t) => {
       partitions.push(...source.add("spare", batches(0, 9)));
       partitions[1].startOffset = 4;
       for (const dryRun of [true, false]) {
-        const { exitCode, problems } = await runOnce({ source, client }, {
-          selection: "widened",
-          dryRun,
-        });
+        const { exitCode, problems } = await runOnce(
+          { source, client },
+          { selection: "widened", dryRun },
+        );
         assert.equal(exitCode, 1);
         assert.match(
           problems[0].message,
@@ -155,10 +155,10 @@ Deno.test("ClusterCopy and another run", async (t) => {
     source.add("holed", batches(0, 99));
     await run("holed");
     await client.trim({ log: "holed", before: 9 });
-    const { exitCode } = await runOnce({ source, client }, {
-      selection: "holed",
-      dryRun: true,
-    });
+    const { exitCode } = await runOnce(
+      { source, client },
+      { selection: "holed", dryRun: true },
+    );
     assert.equal(exitCode, 1);
   });
 
@@ -168,13 +168,14 @@ Deno.test("ClusterCopy and another run", async (t) => {
       source.add("counted", batches(0, 20));
       await run("counted", "release");
       await client.trim({ log: "counted", before: 9 });
-      const { partitions } = await runOnce({ source, client }, {
-        selection: "counted",
-      });
-      assert.deepEqual([
-        partitions[0].removed_count,
-        partitions[0].source_count,
-      ], [9, 11]);
+      const { partitions } = await runOnce(
+        { source, client },
+        { selection: "counted" },
+      );
+      assert.deepEqual(
+        [partitions[0].removed_count, partitions[0].source_count],
+        [9, 11],
+      );
     },
   );
 
@@ -202,10 +203,10 @@ Deno.test("ClusterCopy and another run", async (t) => {
       source.configs.delete("grown");
       partitions.push(...source.add("added", batches(0, 2)));
       await run("grown", "release");
-      assert.deepEqual([await pauseOf("grown"), await pauseOf("grown/1")], [
-        undefined,
-        "confirmed",
-      ]);
+      assert.deepEqual(
+        [await pauseOf("grown"), await pauseOf("grown/1")],
+        [undefined, "confirmed"],
+      );
       assert.match(
         await run("grown"),
         /grown: Its retention runs, except in partition 1\. There it stays paused/,

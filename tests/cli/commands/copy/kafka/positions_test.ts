@@ -289,11 +289,10 @@ Deno.test("the positions of groups in a copy", async (t) => {
       source.groups.set("affected", new Map([["affected/0", 2]]));
       await run("affected", "release");
       partition.startOffset = 6;
-      const { problems } = await runOnce({ source, client }, {
-        selection: "affected",
-        include: ["deletions"],
-        dryRun: true,
-      });
+      const { problems } = await runOnce(
+        { source, client },
+        { selection: "affected", include: ["deletions"], dryRun: true },
+      );
       assert.ok(
         problems.some(({ message }) =>
           /These groups lose .*: affected$/.test(message)
@@ -448,10 +447,10 @@ Deno.test("the positions of groups in a copy", async (t) => {
       await run("lagging");
       source.groups.set("lagging", new Map([["lagging/0", 15]]));
       partition.batches.length = 10;
-      const { problems } = await runOnce({ source, client }, {
-        selection: "lagging",
-        dryRun: true,
-      });
+      const { problems } = await runOnce(
+        { source, client },
+        { selection: "lagging", dryRun: true },
+      );
       assert.match(problems[0].message, /reset lagging .* --to 10`/);
       source.groups.delete("lagging");
     },
@@ -464,10 +463,10 @@ Deno.test("the positions of groups in a copy", async (t) => {
       await run("deep");
       await client.groups.reset("deep", { topics: ["deep"], offset: 9 });
       partition.batches[3] = batches(3, 4, "other")[0];
-      const { problems } = await runOnce({ source, client }, {
-        selection: "deep",
-        dryRun: true,
-      });
+      const { problems } = await runOnce(
+        { source, client },
+        { selection: "deep", dryRun: true },
+      );
       assert.match(problems[0].message, /reset deep .* --to 3`/);
     },
   );
@@ -585,9 +584,10 @@ Deno.test("the positions of groups in a copy", async (t) => {
       await run("split*");
       partition.batches.push(...batches(5, 6));
       await write("split1");
-      const { groups } = await runOnce({ source, client }, {
-        selection: "split*",
-      });
+      const { groups } = await runOnce(
+        { source, client },
+        { selection: "split*" },
+      );
       assert.deepEqual(groups.map(({ state }) => state), ["behind", "current"]);
       for (const name of ["split1", "split2"]) source.groups.delete(name);
     },

@@ -52,13 +52,16 @@ Deno.test("judge() does not blame the producers for a copy that has not finished
 
 Deno.test("judge() does not blame the producers of a topic in which it has seen no write", () => {
   const judgeWith = (activeTopics) =>
-    judge({
-      topics: [],
-      busyTopics: ["idle", "busy"],
-      activeTopics,
-      partitions: [],
-      groups: createCopiedGroups(),
-    }, { problems: [] });
+    judge(
+      {
+        topics: [],
+        busyTopics: ["idle", "busy"],
+        activeTopics,
+        partitions: [],
+        groups: createCopiedGroups(),
+      },
+      { problems: [] },
+    );
   assert.match(judgeWith(["busy"]).text, / in busy \(not quiet yet\)$/);
   assert.match(judgeWith([]).text, /until a run has watched the source/);
   assert.deepEqual(judgeWith([]).pendingTopics, ["idle", "busy"]);

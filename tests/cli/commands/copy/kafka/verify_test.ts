@@ -110,12 +110,14 @@ const CASES = {
       "an empty value for null": [{ value: null }, { value: "" }],
       "an empty key for null": [{ key: null }, { key: "" }],
       "a missing header": [{ headers: [["61", "62"]] }, {}],
-      "an empty header for null": [{ headers: [["61", null]] }, {
-        headers: [["61", ""]],
-      }],
-      "headers in another order": [{ headers: [["61", ""], ["62", ""]] }, {
-        headers: [["62", ""], ["61", ""]],
-      }],
+      "an empty header for null": [
+        { headers: [["61", null]] },
+        { headers: [["61", ""]] },
+      ],
+      "headers in another order": [
+        { headers: [["61", ""], ["62", ""]] },
+        { headers: [["62", ""], ["61", ""]] },
+      ],
     }).map((
       [name, [source, target]],
     ) => [name, {

@@ -66,9 +66,10 @@ export function batchOf(values: readonly string[], options: BatchOptions = {}) {
     values.map((value) => ({ value: new TextEncoder().encode(value) })),
   );
   const stored = { baseOffset: 0, count: values.length, recordsStart: 0 };
-  const bytes = encodeBatch({ ...stored, buffer, appendTimeMs: timeMs }, {
-    timestampType: "CreateTime",
-  });
+  const bytes = encodeBatch(
+    { ...stored, buffer, appendTimeMs: timeMs },
+    { timestampType: "CreateTime" },
+  );
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   view.setInt16(21, attributes);
   if (id !== undefined) {

@@ -95,10 +95,10 @@ export class TopicWorld {
 
   /** Fetches the batches of a topic from offset 0. */
   async fetch(topic = TOPIC) {
-    const [{ records, errorCode }] = await this.broker.fetch({ [topic]: 0 }, {
-      minBytes: 1_000_000,
-      maxWaitMs: 100,
-    });
+    const [{ records, errorCode }] = await this.broker.fetch(
+      { [topic]: 0 },
+      { minBytes: 1_000_000, maxWaitMs: 100 },
+    );
     assert.equal(errorCode, 0);
     return parseBatches(records);
   }

@@ -75,14 +75,17 @@ function encode(
 ): Uint8Array {
   const check = checkRecords(records);
   assert.ok(check.ok);
-  return encodeBatch({
-    baseOffset: 0,
-    count: check.count,
-    appendTimeMs: APPEND_TIME_MS,
-    buffer: Buffer.concat([Buffer.alloc(3), records]),
-    recordsStart: 3,
-    ...fields,
-  }, { timestampType: fields.timestampType ?? "CreateTime" });
+  return encodeBatch(
+    {
+      baseOffset: 0,
+      count: check.count,
+      appendTimeMs: APPEND_TIME_MS,
+      buffer: Buffer.concat([Buffer.alloc(3), records]),
+      recordsStart: 3,
+      ...fields,
+    },
+    { timestampType: fields.timestampType ?? "CreateTime" },
+  );
 }
 
 function readRecords(batches: Uint8Array): KafkaRecord[] {
@@ -204,10 +207,11 @@ Deno.test("decodeBatches() shares the budget among compressed batches only", () 
 
 Deno.test("decodeBatches() transcodes a compressed batch that earlier versions cannot decode", () => {
   const value = "61".repeat(1_000);
-  const rows = [[{}, true], [{ offset: 0 }, false], [
-    { timeMs: -2 },
-    false,
-  ]] as const;
+  const rows = [
+    [{}, true],
+    [{ offset: 0 }, false],
+    [{ timeMs: -2 }, false],
+  ] as const;
   for (const [fields, staysCompressed] of rows) {
     const second = { ...RECORD, value, offset: 1, ...fields };
     const { expansionBytes, records } = decodeValid(
@@ -286,10 +290,10 @@ Deno.test("decodeBatches() and encodeBatch() handle the records that grow most",
 });
 
 Deno.test("encodeBatch() gives a record without a timestamp its append time", () => {
-  const laterTimes = [{ first: 2, appendTimeMs: 20 }, {
-    first: 3,
-    appendTimeMs: 30,
-  }];
+  const laterTimes = [
+    { first: 2, appendTimeMs: 20 },
+    { first: 3, appendTimeMs: 30 },
+  ];
   const bytes = encode(recordsAt(0, 7, 0, 0, 0), {
     appendTimeMs: 10,
     laterTimes,

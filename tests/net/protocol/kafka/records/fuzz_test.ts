@@ -29,11 +29,13 @@ function fuzz(
         ? random.pick(BOUNDARY_BYTES)
         : random.below(256);
       if (random.chance(0.7)) bytes[at] = byte;
-      else {bytes.splice(
+      else {
+        bytes.splice(
           at,
           random.below(3),
           ...Array(random.below(11)).fill(byte),
-        );}
+        );
+      }
     } while (random.chance(0.4));
     const input = Uint8Array.from(bytes);
     try {

@@ -136,10 +136,10 @@ Deno.test("CoordinatorBudget gives one subject half of each limit", () => {
     owner: string,
   ) => [budget.allowsGroup(owner), budget.freeBytes(owner)];
   budget.add("alice", half);
-  assert.deepEqual([free("alice"), free("bob")], [[false, 0], [
-    true,
-    half.bytes,
-  ]]);
+  assert.deepEqual(
+    [free("alice"), free("bob")],
+    [[false, 0], [true, half.bytes]],
+  );
   budget.add("bob", half);
   assert.deepEqual(free("carol"), [false, 0]);
   budget.add("alice", { groups: -half.groups, bytes: -half.bytes });

@@ -116,11 +116,15 @@ testQueue(
     await f.add(1);
     const nowMs = f.time.wallMs();
     for (const [endMs, expected] of [[-5_000, 5_000], [DAY_MS, 0]]) {
-      const { ageMs, ageMinMs } = findOldest(f, {
-        packedOffset: 1,
-        estimatePackedTimeMs: () => nowMs - 9_000,
-        getPackedTimeMaxMs: () => nowMs + endMs,
-      }, { nowMs });
+      const { ageMs, ageMinMs } = findOldest(
+        f,
+        {
+          packedOffset: 1,
+          estimatePackedTimeMs: () => nowMs - 9_000,
+          getPackedTimeMaxMs: () => nowMs + endMs,
+        },
+        { nowMs },
+      );
       assert.deepEqual([ageMs, ageMinMs], [9_000, expected]);
     }
   },
@@ -133,10 +137,10 @@ for (const outcome of ["reconnects", "loses its lease"]) {
       await f.add(1);
       await f.join("a");
       await f.time.run(100);
-      assert.deepEqual([f.stats.running, f.stats.hasAbsentWorkers], [
-        1,
-        undefined,
-      ]);
+      assert.deepEqual(
+        [f.stats.running, f.stats.hasAbsentWorkers],
+        [1, undefined],
+      );
       f.lead();
       for (const queue of [f.queue, undefined]) {
         const { workers, running, hasAbsentWorkers } = computeQueueStats({

@@ -53,10 +53,10 @@ testQueue(
     await f.time.run(MOVE_MS);
     assert.equal(seen.length, 1);
     assert.ok(seen[0].isDelayedPartial || seen[0].delayed === 5);
-    assert.deepEqual([f.stats.delayed, f.stats.isDelayedPartial], [
-      5,
-      undefined,
-    ]);
+    assert.deepEqual(
+      [f.stats.delayed, f.stats.isDelayedPartial],
+      [5, undefined],
+    );
   },
 );
 

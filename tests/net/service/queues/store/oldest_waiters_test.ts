@@ -65,10 +65,10 @@ testQueue(
 );
 
 for (
-  const [place, retryAfterMs] of [["in memory", 50_000], [
-    "in the store",
-    9 * DAY_MS,
-  ]]
+  const [place, retryAfterMs] of [
+    ["in memory", 50_000],
+    ["in the store", 9 * DAY_MS],
+  ]
 ) {
   testQueue(
     `the oldest job may wait ${place} behind a postponed job of its key`,
@@ -80,10 +80,11 @@ for (
       await f.time.run(20_000);
       for (const leader of ["first", "next"]) {
         const { oldest } = await f.time.settled(whenWarm(() => f.stats));
-        assert.deepEqual([oldest.offset, Math.floor(oldest.ageMs / 10_000)], [
-          1,
-          2,
-        ], leader);
+        assert.deepEqual(
+          [oldest.offset, Math.floor(oldest.ageMs / 10_000)],
+          [1, 2],
+          leader,
+        );
         f.lead();
         await f.join("a");
       }

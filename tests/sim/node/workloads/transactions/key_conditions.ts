@@ -108,10 +108,10 @@ export class KeyConditionClient implements Workload {
 
   async #reset(): Promise<void> {
     await this.#machine.pause(2 * JITTER_MAX_MS);
-    const { offset } = await this.#machine.client.produce({
-      key: KEY,
-      value: "0",
-    }, { log });
+    const { offset } = await this.#machine.client.produce(
+      { key: KEY, value: "0" },
+      { log },
+    );
     this.#models.counter.recordReset(offset);
   }
 

@@ -68,7 +68,7 @@ abstract class SequentialReader implements Workload {
   protected findUnread(writes: readonly Write[]): Write | undefined {
     return writes.find((write) =>
       (findOffset(write) ?? write.floor) + write.values.length >
-        this.#getPosition(write.log)
+      this.#getPosition(write.log)
     );
   }
 

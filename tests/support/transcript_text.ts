@@ -3,6 +3,7 @@
  * real output. transcript.ts runs them, and its header describes the format.
  */
 import assert from "node:assert/strict";
+import { tmpdir } from "node:os";
 
 /** A command of a `console` block, with the output that the page shows. */
 export interface Step {
@@ -63,22 +64,33 @@ export function toScript(
 }
 
 /** The kinds of text that differ between runs. Each matches any of its kind. */
-const VARYING: readonly RegExp[] = [
-  // Times
-  /\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)?/,
-  /\b\d{4}-\d\d-\d\d\b/,
-  /\b\d\d:\d\d:\d\d(?:\.\d+)?/,
-  /\b1\d{12}\b/,
-  // IDs
-  /\b[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}\b/,
-  /\b[\da-f]{8,}\b/,
-  // Sizes
-  /\b\d[\d,.]* ?(?:[KMGT]i?B|kB|B|bytes)\b/,
-  // Durations
-  /\b\d[\d.]* ?(?:ms|s|min|m|h|d)(?: ?\d+ ?(?:ms|s|min|m|h))*\b/,
-  // Ports
-  /(?<=[\w\]]):\d{4,5}\b/,
+const VARYING: readonly (readonly [name: string, pattern: RegExp])[] = [
+  [
+    "time",
+    /\b\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)?/,
+  ],
+  ["time", /\b\d{4}-\d\d-\d\d\b/],
+  ["time", /\b\d\d:\d\d:\d\d(?:\.\d+)?/],
+  ["time", /\b1\d{12}\b/],
+  ["id", /\b[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}\b/],
+  ["id", /\b[\da-f]{8,}\b/],
+  ["size", /\b\d[\d,.]* ?(?:[KMGT]i?B|kB|B|bytes)\b/],
+  ["duration", /\b\d[\d.]* ?(?:ms|s|min|m|h|d)(?: ?\d+ ?(?:ms|s|min|m|h))*\b/],
+  ["port", /(?<=[\w\]]:)\d{4,5}\b/],
 ];
+
+/**
+ * Replaces temporary paths, times, IDs, sizes, durations and ports with
+ * placeholders such as `<port>`. A test that knows such a value asserts it too.
+ */
+export function maskVarying(text: string): string {
+  const temporary = new RegExp(`${RegExp.escape(tmpdir())}/[\\w-]+`, "g");
+  return VARYING.reduce(
+    (text, [name, pattern]) =>
+      text.replace(new RegExp(pattern, "g"), `<${name}>`),
+    text.replace(temporary, "<temporary>"),
+  );
+}
 
 /** Options for `matchesOutput()`. */
 export interface MatchOptions {
@@ -98,7 +110,7 @@ export function matchesOutput(
   { isPrefix = false, varying = [] }: MatchOptions = {},
 ): boolean {
   const normalize = (text: string) =>
-    [...varying, ...VARYING].reduce(
+    [...varying, ...VARYING.map(([, pattern]) => pattern)].reduce(
       (text, { source }, kind) =>
         text.replace(new RegExp(source, "gm"), toPlaceholder(kind)),
       text,

@@ -5,6 +5,9 @@ import {
   toEventLines,
 } from "../../../cli/console/ui/event_text.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
+import { openTranscript } from "../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const NODE = { node: "node-1", time: "2026-01-01T00:00:00.000Z" };
 
@@ -44,10 +47,7 @@ Deno.test("describeEvent() describes the subject and action of an administrative
 
 Deno.test("describeEvent() describes node events and falls back to the raw message", () => {
   const problem = "leader_known: nobody leads; caught_up: no read was fresh";
-  assert.equal(
-    describe("not ready", { problem }),
-    "node-1 is not ready: nobody leads; no read was fresh",
-  );
+  assertText("a node that is not ready", describe("not ready", { problem }));
   assert.equal(
     describe("stepped down", { reason: "quorum_lost", term: 2 }),
     "node-1 stepped down: it lost its quorum",
@@ -126,8 +126,8 @@ Deno.test("toEventLines() says which nodes have lost contact, because they may b
 });
 
 Deno.test("describeEvent() does not take a later term for a completed election", () => {
-  assert.equal(
+  assertText(
+    "a leader that learned of a later term",
     describe("stepped down", { reason: "higher_term" }),
-    "node-1 stepped down: it learned of a later term",
   );
 });

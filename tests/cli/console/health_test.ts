@@ -4,6 +4,9 @@ import { summarizeHealth } from "../../../cli/console/ui/health.ts";
 import { findProblems } from "../../../cli/commands/monitor/cluster_findings.ts";
 import { GetStatusResponseSchema } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { create } from "../../../net/rpc/protobuf.ts";
+import { openTranscript } from "../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const NOW_MS = 1_000_000;
 const NO_FINDINGS = { data: [], failure: "" };
@@ -79,68 +82,44 @@ Deno.test("summarizeHealth() reports an outage if only nodes without a cluster r
 
 const SETTINGS = { backupIntervalMs: 10_000n };
 
-/** The status fields of a node, and the header that they must produce. */
+/** The status fields of a node, by the name of their header in the transcript. */
 const CASES = {
   "a healthy archive": {
-    fields: { storage: { settings: SETTINGS, backup: { lagMs: 9_000n } } },
-    text: "The node is up; tolerates 0 more failures",
+    storage: { settings: SETTINGS, backup: { lagMs: 9_000n } },
   },
   "an archive outage": {
-    fields: {
-      storage: {
-        backup: { lagMs: 12_000n, restorableToMs: 1n, error: "refused" },
-      },
+    storage: {
+      backup: { lagMs: 12_000n, restorableToMs: 1n, error: "refused" },
     },
-    text: "a: cannot use the archive, and the backup is at least 12 s behind",
   },
   "an archive outage that also stops packing": {
-    fields: { storage: { error: "refused", backup: { error: "refused" } } },
-    text: "a: cannot pack its 0 B of segments; 1 more problem",
+    storage: { error: "refused", backup: { error: "refused" } },
   },
   "a late backup": {
-    fields: { storage: { settings: SETTINGS, backup: { lagMs: 120_000n } } },
-    text: "a: uploads too slowly",
+    storage: { settings: SETTINGS, backup: { lagMs: 120_000n } },
   },
   "throttled appends": {
-    fields: {
-      storage: { throttleBytesPerSecond: 5_000_000n, throttleNode: "b" },
-    },
-    text: "a: throttles appends to 5.0 MB/s",
+    storage: { throttleBytesPerSecond: 5_000_000n, throttleNode: "b" },
   },
-  "a damaged pack": {
-    fields: { storage: { damagedPackCount: 1n, damagedPacks: ["p"] } },
-    text: "a: has a missing or damaged pack, p",
-  },
-  "an overdue erasure": {
-    fields: { storage: { erasureDeadlineMs: 970_000n } },
-    text: "a: has not erased deleted records, 30 s after the deadline",
-  },
+  "a damaged pack": { storage: { damagedPackCount: 1n, damagedPacks: ["p"] } },
+  "an overdue erasure": { storage: { erasureDeadlineMs: 970_000n } },
   "a failed readiness check": {
-    fields: { failedChecks: [{ name: "records_complete", problem: "gap" }] },
-    text: "a: lacks live records",
+    failedChecks: [{ name: "records_complete", problem: "gap" }],
   },
   "an exhausted memory budget": {
-    fields: { memoryBudget: { bytes: 500_000_000n, isExhausted: true } },
-    text: "a: has exhausted its memory budget of 500.0 MB",
+    memoryBudget: { bytes: 500_000_000n, isExhausted: true },
   },
   "a nearly used memory budget": {
-    fields: {
-      memoryBytes: 460_000_000n,
-      memoryBudget: { bytes: 500_000_000n },
-    },
-    text: "a: uses 460.0 MB of its memory budget of 500.0 MB",
+    memoryBytes: 460_000_000n,
+    memoryBudget: { bytes: 500_000_000n },
   },
   "a saturated event loop": {
-    fields: { eventLoop: { utilization: 0.97, isSaturated: true } },
-    text: "a: has a nearly saturated event loop",
+    eventLoop: { utilization: 0.97, isSaturated: true },
   },
-  "a nearly full disk": {
-    fields: { diskFreeBytes: 0n },
-    text: "a: has 0 B left on its disk",
-  },
+  "a nearly full disk": { diskFreeBytes: 0n },
 };
 
-for (const [name, { fields, text }] of Object.entries(CASES)) {
+for (const [name, fields] of Object.entries(CASES)) {
   Deno.test(`summarizeHealth() agrees with proglog status --check on ${name}`, () => {
     const status = createStatus(fields);
     const snapshot = { leader: "a", nodes: [{ name: "a", status }] };
@@ -157,10 +136,9 @@ for (const [name, { fields, text }] of Object.entries(CASES)) {
       failure: "",
       findings: NO_FINDINGS,
     };
-    assert.deepEqual(summarizeHealth(cluster, NOW_MS), {
-      kind: isHealthy ? "good" : "warn",
-      text,
-    });
+    const { kind, text } = summarizeHealth(cluster, NOW_MS);
+    assert.equal(kind, isHealthy ? "good" : "warn");
+    assertText(name, text);
   });
 }
 
@@ -193,10 +171,7 @@ Deno.test("summarizeHealth() and findProblems() report an urgent credential once
     failure: "",
     findings: NO_FINDINGS,
   }, NOW_MS);
-  assert.match(
-    text,
-    /^the token a of "shop" is in use, and expires in 5 d\w*$/,
-  );
+  assertText("an expiring token", text);
   const nodes = ["a", "b"].map((name) => ({ name, status }));
   assert.deepEqual(
     findProblems({ leader: "a", nodes }, NOW_MS).map(({ problem }) => problem),
@@ -239,13 +214,12 @@ Deno.test("summarizeHealth() mentions waiting clients, as the verdict of proglog
   const status = toJson(createStatus({ kafka: { waitCount: 1 } }));
   const nodes = [{ server: { id: "a" }, status }];
   const cluster = { nodes, leader: {}, logs: [], failure: "" };
-  assert.deepEqual(
-    summarizeHealth({ ...cluster, findings: NO_FINDINGS }, NOW_MS),
-    {
-      kind: "warn",
-      text: "The node is up, but clients wait for a topic or a transaction",
-    },
+  const { kind, text } = summarizeHealth(
+    { ...cluster, findings: NO_FINDINGS },
+    NOW_MS,
   );
+  assert.equal(kind, "warn");
+  assertText("waiting clients", text);
 });
 
 Deno.test("summarizeHealth() does not deny a leader that proglog status has found", () => {
@@ -278,10 +252,9 @@ Deno.test("summarizeHealth() is good only if no queue needs attention", () => {
     }, NOW_MS);
   const queue = { workers: 1, deadLetters: "0", deleted: "0" };
   assert.equal(summarize([queue, { ...queue, deleted: "3" }]).kind, "good");
-  assert.deepEqual(summarize([queue, { ...queue, deadLetters: "1" }]), {
-    kind: "warn",
-    text: "The node is up, but a queue needs attention",
-  });
+  const { kind, text } = summarize([queue, { ...queue, deadLetters: "1" }]);
+  assert.equal(kind, "warn");
+  assertText("a queue with dead jobs", text);
   assert.equal(summarize([queue], "Timed out").kind, "warn");
   assert.equal(summarize(undefined).kind, "");
 });

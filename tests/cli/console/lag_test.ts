@@ -17,6 +17,9 @@ import {
 import { findOwningGroup } from "../../../core/text/vocabulary.ts";
 import { toCursorName } from "../../../net/group_cursor_names.ts";
 import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
+import { openTranscript } from "../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const MINUTE_MS = 60_000;
 
@@ -169,9 +172,7 @@ Deno.test("describeState() reports a rebalance of either group protocol", () => 
 Deno.test("describeOverrides() names only the topics whose queues override a setting", () => {
   const overrides = { "proglog.rate.max": "5", "proglog.order.by.key": "true" };
   const topics = [{ topic: "a", overrides: {} }, { topic: "b", overrides }];
-  assert.deepEqual(describeOverrides({ topics }), [
-    "The queue of b overrides the group's settings with proglog.order.by.key=true, proglog.rate.max=5.",
-  ]);
+  assertText("the overrides of one queue", describeOverrides({ topics }));
 });
 
 Deno.test("trackReaders() does not compare a lag with one that was unknown", () => {

@@ -13,6 +13,9 @@ import {
   makeConfiguration,
   type Member,
 } from "../../../core/raft/configuration.ts";
+import { openTranscript } from "../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const NO_NODES: ReadonlySet<string> = new Set();
 
@@ -125,10 +128,7 @@ Deno.test("planRemoval() explains why the quorum would be lost", () => {
     gossip,
     living: "refused",
   });
-  assert.equal(
-    formatRejection(plan),
-    "Cannot remove node b: only 1 of the 2 remaining voters can be reached and 2 are needed; remove an unreachable voter first",
-  );
+  assertText("a removal that would lose the quorum", formatRejection(plan));
 });
 
 Deno.test("planRemoval() does not count members that the leader has not heard from", () => {
@@ -147,14 +147,8 @@ Deno.test("planRemoval() suggests stopping a live member first", () => {
     const plan = planRemoval(leader("a b c"), member(name), options);
     return formatRejection(plan);
   };
-  assert.equal(
-    message("c"),
-    "Cannot remove node c: it is alive; stop it first",
-  );
-  assert.equal(
-    message("a"),
-    "Cannot remove node a: it is alive and is the leader; stop it first",
-  );
+  assertText("the removal of a live follower", message("c"));
+  assertText("the removal of a live leader", message("a"));
 });
 
 Deno.test("planStop() reports the remaining voters and whether writes stop", () => {

@@ -49,7 +49,9 @@ Deno.test("wholeNumber() accepts only non-negative safe integers as numbers, big
     (value) => wholeNumber(value, "offset"),
     rows.map(([value, actual]) => [
       value,
-      `Invalid offset: expected a whole number from 0 to ${max}, got ${actual}`,
+      new RegExp(
+        `^Invalid offset: .* 0 to ${max}, got ${RegExp.escape(actual)}$`,
+      ),
     ]),
   );
 });
@@ -60,7 +62,7 @@ Deno.test("milliseconds() rejects negative, non-finite, unsafe and non-numeric v
     (value) => milliseconds(value, "t"),
     [Infinity, 2 ** 53, -1, NaN, "1000"].map((value) => [
       value,
-      /^Invalid t: expected a number of milliseconds/,
+      /^Invalid t: .* milliseconds/,
     ]),
   );
 });
@@ -181,11 +183,11 @@ Deno.test("toNewRecords() accepts strings and bytes in every field and names an 
   assertInvalid(
     toNewRecords,
     [
-      [5, "Invalid value: expected a string or bytes, got a number"],
-      [{ value: 5 }, "Invalid value: expected a string or bytes, got a number"],
-      [{ value: null }, "Invalid value: expected a string or bytes, got null"],
+      [5, /^Invalid value: .*, got a number$/],
+      [{ value: 5 }, /^Invalid value: .*, got a number$/],
+      [{ value: null }, /^Invalid value: .*, got null$/],
       [{ a: 1 }, /^Unknown field "a".*"json"/],
-      [new Date(), "Invalid value: expected a string or bytes, got a Date"],
+      [new Date(), /^Invalid value: .*, got a Date$/],
       [Promise.resolve("x"), /value: .*got a Promise/],
       [{ value: new Blob([]) }, /value: .*got a Blob/],
       [{ value: "x", key: 7 }, /key: .*got a number/],

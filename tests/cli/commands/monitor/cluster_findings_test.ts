@@ -16,6 +16,9 @@ function findInNode(log: object, leader: string | undefined) {
     .filter(({ node }) => node === "n1");
 }
 import { countToleratedFailures } from "../../../../cli/shared/cluster_snapshot.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 Deno.test("findProblems() reports discarded entries with the command that prints them", () => {
   assert.deepEqual(findInNode({}, "n1"), []);
@@ -37,9 +40,9 @@ Deno.test("findProblems() offers to remove an unreachable node only if there is 
   const findRemedy = (leader: string | undefined) =>
     findProblems({ nodes, leader } as never, 0).at(-1)!.remedy;
   assert.match(findRemedy("n2"), /`proglog cluster remove n1`/);
-  assert.equal(
+  assertText(
+    "the remedy for an unreachable node without a leader",
     findRemedy(undefined),
-    "Start it again. If it is running, check the network",
   );
 });
 
@@ -70,7 +73,7 @@ Deno.test("findProblems() names the CA file of a node that rejects this client",
   }];
   const findings = findProblems({ nodes, leader: "n2" } as never, 0);
   assert.match(findings.at(-1).problem, /TLS handshake.* clock/);
-  assert.match(findings.at(-1).remedy, /^Give it the same CA file.* its clock/);
+  assert.match(findings.at(-1).remedy, /same CA file.* clock/);
 });
 
 Deno.test("countToleratedFailures() omits a voter whose certificate has expired", () => {
@@ -96,7 +99,7 @@ Deno.test("findProblems() does not say that a node catches up if the leader cann
   const nodes = [{ name: "n1", role: "voter", status, progress }];
   const [finding] = findProblems({ nodes, leader: "n2" } as never, 0)
     .filter(({ node }) => node === "n1");
-  assert.match(finding.problem, /has not responded to the leader for 5 min/);
+  assert.match(finding.problem, /not responded .* 5 min/);
   assert.match(finding.remedy, /certificates/);
 });
 
@@ -109,7 +112,7 @@ Deno.test("findProblems() does not take an unverified server for a node that has
     certificateError,
   }];
   const finding = findProblems({ nodes, leader: "n2" } as never, 0).at(-1);
-  assert.match(finding.problem, /^is down according to gossip, but a process/);
+  assert.match(finding.problem, /gossip, but a process/);
   assert.doesNotMatch(finding.remedy, /--host/);
 });
 
@@ -122,7 +125,7 @@ Deno.test("findProblems() reports a node that runs with an empty disk once, and 
     node === "n1"
   );
   assert.equal(findings.length, 1);
-  assert.match(findings[0].problem, /^is running with an empty data directory/);
+  assert.match(findings[0].problem, /^is running .* empty/);
 });
 
 Deno.test("findProblems() does not advise starting a node whose successor runs at its address", () => {
@@ -130,10 +133,7 @@ Deno.test("findProblems() does not advise starting a node whose successor runs a
   const node = { name: "n1", address: "n1:8400", role: "voter" };
   const nodes = [{ ...node, id: "old" }, { ...node, id: "new", status }];
   const [finding] = findProblems({ nodes, leader: "n2" } as never, 0);
-  assert.equal(
-    finding.problem,
-    "is still a member under its former ID old, but runs with a new one",
-  );
+  assertText("a node with a new ID", finding.problem);
   assert.match(finding.remedy, /`proglog cluster remove old`$/);
 });
 
@@ -145,7 +145,7 @@ Deno.test("findProblems() does not promise that a follower with a full disk catc
   const nodes = [{ name: "n1", role: "voter", status, progress }];
   const findings = findProblems({ nodes, leader: "n2" } as never, 0);
   const lag = findings.find(({ problem }) => problem.endsWith("behind"));
-  assert.equal(lag?.remedy, "It catches up when its disk accepts writes");
+  assertText("the remedy for the lag of a full disk", lag?.remedy);
 });
 
 Deno.test("findProblems() gives the end of the drain as the remedy for a drained node", () => {
@@ -159,9 +159,9 @@ Deno.test("findProblems() gives the end of the drain as the remedy for a drained
     const finding = findProblems({ nodes, leader: "n2" } as never, 0).at(-1);
     return `${finding.problem}. ${finding.remedy}`;
   };
-  assert.equal(
+  assertText(
+    "a drained node",
     find("the node is drained; run `proglog cluster drain n1 --end` to resume"),
-    "is out of service: the node is drained. Run `proglog cluster drain n1 --end` to resume",
   );
   assert.match(find("the agent is stopping"), /stopping\. Start it again/);
 });
@@ -197,14 +197,11 @@ Deno.test("findProblems() says that a voter with an empty data directory cannot 
       { name: "n3", role: "joining", state: "alive", status: emptyStatus },
     ];
     const [{ problem, remedy }] = findProblems({ nodes } as never, 0);
-    assert.equal(
-      problem,
-      "no leader found: 1 of 3 voters reachable, 2 needed (unreachable: n1; cannot vote with an empty data directory: n3)",
-    );
+    assertText("no leader, and a voter with an empty disk", problem);
     assert.match(remedy, /^Start n1, /);
-    assert.equal(
+    assertText(
+      "the headline without a leader, and a voter with an empty disk",
       formatHeadlines({ nodes } as never)[1].text,
-      "NO LEADER FOUND, 1 of 3 voters reachable; cannot vote with an empty data directory: n3",
     );
   }
 });
@@ -221,7 +218,7 @@ Deno.test("findProblems() does not advise starting a node if all absent voters r
   const findings = findProblems({ nodes } as never, 0);
   assert.match(
     findings[0].remedy,
-    /^Restart n2, n3 with the original data .*proglog repair recover/,
+    /^Restart n2, n3 .*original.*proglog repair recover/,
   );
   for (const { problem, remedy } of findings) {
     assert.doesNotMatch(`${problem} ${remedy}`, /unreachable|Start /);

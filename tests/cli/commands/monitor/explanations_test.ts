@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { explain } from "../../../../cli/commands/monitor/explanations.ts";
+import { openTranscript } from "../../../support/texts.ts";
 import {
   explainAfterFirstElection,
   findCause,
@@ -14,18 +15,21 @@ import {
   type Started,
 } from "./synthetic_events.ts";
 
-const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
+const assertText = openTranscript(import.meta.url);
+
+/** Each `cause` is the name of a text in the transcript. */
+const CASES: [name: string, lines: Line[], cause: string, started?: Started][] =
   [
     [
       "a killed leader that is restarted later",
       [[98.9, "c", "no link to peer", REFUSED]],
-      /^the process of a ended .* 20 s after the election$/,
+      "a crash, and a restart 20 s later",
       { a: 120 },
     ],
     [
       "a killed leader that is restarted before a majority can vote",
       [],
-      /^the process of a ended .* current process started before the election$/,
+      "a crash, and a restart before the election",
       { a: 99 },
     ],
     [
@@ -34,18 +38,18 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [98, "a", "closed a connection to another agent", { reason: "no CA" }],
         [98.3, "a", "stepped down", { reason: "no quorum" }],
       ],
-      /^a closed a connection to another agent: no CA$/,
+      "a closed connection",
     ],
     [
       "no cause for a leader that is still unreachable",
       [],
-      /^a stopped responding and is unreachable now, so the cause is not known/,
+      "an unknown cause, of an unreachable leader",
       { a: undefined },
     ],
     [
       "a stall that ends long after the election",
       [[349, "a", "the process stood still", { took_ms: 251_000 }]],
-      /^the process of a stalled for at least 251 s/,
+      "a stall of 251 s",
     ],
     [
       "an expired certificate",
@@ -54,12 +58,12 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         "a",
         "transferred leadership because a certificate has expired",
       ]],
-      /^a certificate of a expired/,
+      "an expired certificate",
     ],
     [
       "a graceful shutdown",
       [[98, "c", "member leave", { member: "a" }]],
-      /^a was shut down gracefully/,
+      "a shutdown",
       { a: 120 },
     ],
     [
@@ -68,17 +72,17 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         act: "TransferLeader",
         subject: "root",
       }]],
-      /^root transferred leadership/,
+      "a transfer",
     ],
     [
       "a drained leader",
       [[101, "a", "an operator's call", { act: "Drain", subject: "root" }]],
-      /^root drained a/,
+      "a drain",
     ],
     [
       "that the drain of another node is unrelated",
       [[101, "c", "an operator's call", { act: "Drain", subject: "root" }]],
-      /^the other nodes did not hear from a/,
+      "an unknown cause",
     ],
     [
       "that the end of a drain is unrelated",
@@ -87,7 +91,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         end: true,
         subject: "root",
       }]],
-      /^the other nodes did not hear from a, and no log line shows why/,
+      "an unknown cause",
     ],
     [
       "a network that loses packets",
@@ -95,7 +99,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [98, "a", "stepped down", { reason: "quorum_late", term: 1 }],
         [98.5, "a", "not ready", { problem: "disk_writable: No space left" }],
       ],
-      /^a was running, but could not reach a majority\. No log line shows/,
+      "a lost majority",
     ],
     [
       "a pause that began during a sync",
@@ -103,7 +107,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [101, "a", "the process stood still", { took_ms: 2_950 }],
         [101.001, "a", "syncs of the log are slow", { last_ms: 3_000 }],
       ],
-      /^the process of a stalled/,
+      "a stall of 2.95 s",
     ],
     [
       "a stalled disk",
@@ -111,7 +115,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [98, "a", "stepped down", { reason: "disk_stalled", term: 1 }],
         [101, "a", "syncs of the log are slow", { last_ms: 2_000 }],
       ],
-      /^the disk of a is too slow: a sync took 2 s/,
+      "a slow disk",
     ],
     [
       "a full disk",
@@ -119,26 +123,26 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [98, "a", "stepped down", { reason: "write_failed", term: 1 }],
         [98.5, "a", "not ready", { problem: "disk_writable: No space left" }],
       ],
-      /^the disk of a stopped accepting records: No space left/,
+      "a full disk",
     ],
     ...[
       "Cannot append: no majority has space; the disk is full on b, c",
       "The agent is stopping",
       "This node has stopped serving: another node has its ID",
-    ].map((problem): [string, Line[], RegExp] => [
+    ].map((problem): [string, Line[], string] => [
       `that the disk is not the cause of "${problem}"`,
       [
         [98, "a", "not ready", { problem: `disk_writable: ${problem}` }],
         [98.5, "a", "stepped down", { reason: "higher_term", term: 1 }],
       ],
-      /^(?!the disk of a)/,
+      "an unknown cause",
     ]),
     [
       "a disk that is low on space",
       [[98, "a", "left the lead to a node with a better disk", {
         disk: "low",
       }]],
-      /^the disk of a stopped accepting records/,
+      "a disk that is low on space",
     ],
     [
       "a paused process",
@@ -146,7 +150,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [103, "a", "the process stood still", { took_ms: 8_000 }],
         [103, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
       ],
-      /^the process of a stalled for at least 8 s/,
+      "a stall of 8 s",
     ],
     [
       "a majority that was killed while a disk was slow",
@@ -154,7 +158,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
         [96.5, "a", "syncs of the log are slow", { last_ms: 700 }],
       ],
-      /^b and c were down or cut off: a had no majority/,
+      "a majority that was down",
       { b: 98, c: 99 },
     ],
     [
@@ -164,7 +168,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [94, "a", "member failed", { member: "b" }],
         [95, "a", "member failed", { member: "c" }],
       ],
-      /^b and c were down or cut off: a had no majority/,
+      "a majority that was down",
       { b: 99, c: 4_000 },
     ],
     [
@@ -174,7 +178,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [98, "b", "the process stood still", { took_ms: 5_000 }],
         [98, "c", "the process stood still", { took_ms: 5_000 }],
       ],
-      /^b and c stalled: a had no majority/,
+      "a majority that stalled",
     ],
     [
       "a partition while one node is down",
@@ -182,7 +186,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
         [97, "a", "member failed", { member: "c" }],
       ],
-      /^a was running, but could not reach a majority \(c was down or cut off\)\. No log line/,
+      "a lost majority, with c down",
       { c: 98 },
     ],
     [
@@ -192,7 +196,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [105, "b", "member join", { member: "a" }],
         [3_600, "b", "member leave", { member: "a" }],
       ],
-      /^a has been restarted since, so its log lines from that time are lost/,
+      "evidence that a restart has lost",
       { a: 3_601 },
     ],
     [
@@ -200,19 +204,19 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
       [[100, "b", "standing for election", {
         reason: "a is transferring leadership",
       }]],
-      /^a has been restarted since, so its log lines from that time are lost/,
+      "evidence that a restart has lost",
       { a: 108 },
     ],
     [
       "that the evidence is on an unreachable node",
       [[110, "b", "member update", { member: "a" }]],
-      /^a is unreachable now, so its log lines from that time cannot be read/,
+      "evidence on an unreachable node",
       { a: undefined },
     ],
     [
       "that a much earlier pause is unrelated",
       [[78, "a", "the process stood still", { took_ms: 2_000 }]],
-      /^the other nodes did not hear from a/,
+      "an unknown cause",
     ],
     [
       "that a pause which had ended is unrelated",
@@ -220,7 +224,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [94, "b", "the process stood still", { took_ms: 12_000 }],
         [98, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
       ],
-      /^a was running, but could not reach a majority\. No log line shows/,
+      "a lost majority",
     ],
     [
       "that an earlier slow sync is unrelated",
@@ -228,7 +232,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [75, "a", "syncs of the log are slow", { last_ms: 2_000 }],
         [98, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
       ],
-      /^a was running, but could not reach a majority\. No log line shows/,
+      "a lost majority",
     ],
     [
       "overloaded processors",
@@ -236,7 +240,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [92, "b", "the process stood still", { took_ms: 1_500 }],
         [98, "a", "stepped down", { reason: "quorum_late", term: 1 }],
       ],
-      /majority\. Around that time, b was paused or starved of CPU$/,
+      "a lost majority, with b starved",
     ],
     [
       "a stall that began before the time that its duration implies",
@@ -244,7 +248,7 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [104.1, "a", "the process stood still", { took_ms: 3_950 }],
         [104.2, "a", "stepped down", { reason: "higher_term", term: 2 }],
       ],
-      /^the process of a stalled for at least 3.95 s/,
+      "a stall of 3.95 s",
     ],
     [
       "that a stall after the loss of the majority is unrelated",
@@ -252,23 +256,23 @@ const CASES: [name: string, lines: Line[], cause: RegExp, started?: Started][] =
         [99.5, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
         [110.5, "a", "the process stood still", { took_ms: 10_000 }],
       ],
-      /^a was running, but could not reach a majority/,
+      "a lost majority",
     ],
     [
       "that a leader which learns of a later term may not have been running",
       [[103, "a", "stepped down", { reason: "higher_term", term: 2 }]],
-      /^the other nodes did not hear from a/,
+      "an unknown cause",
     ],
     [
       "a partition",
       [[98, "a", "stepped down", { reason: "quorum_lost", term: 1 }]],
-      /^a was running, but could not reach a majority/,
+      "a lost majority",
     ],
   ];
 
 for (const [name, lines, cause, started] of CASES) {
   Deno.test(`explain() recognizes ${name}`, () => {
-    assert.match(findCause(lines, started), cause);
+    assertText(cause, findCause(lines, started));
   });
 }
 
@@ -301,7 +305,7 @@ Deno.test("explain() resolves the name of a leader that was logged only by its I
   ];
   const [change] = explain({ events, startedMs: new Map([["a", 19]]) });
   assert.equal(change?.incident, "b took over from a (term 2)");
-  assert.match(change.cause, /^a has been restarted since/);
+  assertText("evidence that a restart has lost", change.cause);
 });
 
 Deno.test("explain() does not guess a cause if the leader's events are no longer kept", () => {
@@ -315,10 +319,7 @@ Deno.test("explain() does not guess a cause if the leader's events are no longer
   const events = [election(0, "a", 1), election(10_000, "b", 2), later];
   const startedMs = new Map([["a", -1_000], ["b", -1_000]]);
   const [change] = explain({ events, startedMs });
-  assert.equal(
-    change?.cause,
-    "a was running, but its log lines from that time are no longer kept",
-  );
+  assertText("evidence that is not kept", change?.cause);
 });
 
 Deno.test("explain() attributes a transfer to the change that it caused, not to the next one", () => {
@@ -338,8 +339,8 @@ Deno.test("explain() attributes a transfer to the change that it caused, not to 
   events.unshift({ ...election(0, "a", 1), node: "a" });
   const startedMs = new Map([["a", -1_000], ["b", -1_000]]);
   const [first, second] = explain({ events, startedMs });
-  assert.match(first!.cause, /^root transferred leadership/);
-  assert.match(second!.cause, /^the other nodes did not hear from b/);
+  assertText("a transfer", first!.cause);
+  assertText("an unknown cause, of the leader b", second!.cause);
 });
 
 Deno.test("explain() reports each stall without a leader change once", () => {
@@ -358,13 +359,9 @@ Deno.test("explain() reports each stall without a leader change once", () => {
     line(600, "syncs of the log are slow", { last_ms: 900 }),
   ];
   const explanations = explain({ events, startedMs: new Map() });
-  assert.deepEqual(
+  assertText(
+    "stalls without a leader change",
     explanations.map(({ incident, cause }) => `${incident} as ${cause}`),
-    [
-      "b stalled for at least 3 s as its process was paused or starved of CPU",
-      "writes on b were delayed as its disk is too slow: a sync took 2 s",
-      "writes on b were delayed as its disk is too slow: a sync took 0.9 s",
-    ],
   );
 });
 
@@ -411,7 +408,7 @@ Deno.test("explain() does not say that a leader with a rejected certificate has 
     startedMs: new Map(),
     rejectedNodes: ["a"],
   });
-  assert.match(change.cause, /^a is running, but its certificate is rejected/);
+  assertText("a rejected certificate", change.cause);
 });
 
 Deno.test("explain() reports an election that has no winner yet", () => {
@@ -467,11 +464,11 @@ Deno.test("explain() names the user who deleted a topic", () => {
       fields: { ...fields, outcome },
     }
   ));
-  assert.deepEqual(
+  assertText(
+    "a deleted topic",
     explain({ events, startedMs: new Map() }).map((it) =>
       `${it.incident}: ${it.cause}`
     ),
-    ["topic orders was deleted: ops requested it from 10.0.0.1:1"],
   );
 });
 
@@ -500,15 +497,12 @@ Deno.test("explain() lists the outage of a follower once, and a clock that jumpe
     explain({ events, startedMs: new Map([["c", startedAtMs]]) }).map((it) =>
       `${it.incident}: ${it.cause}`
     );
-  assert.deepEqual(describe(59_000), [
-    "c was unreachable for at least 50 s: its process ended without a shutdown, and was started again",
-    "a had a clock that jumped ahead: the clock is 45 d ahead of the expected time",
-  ]);
+  assertText("a crashed follower, and a clock that jumped", describe(59_000));
   assert.match(describe(0)[0], /its process, its machine or its network/);
 
   const joined = { timeMs: 62_000, node: "a", message: "members changed" };
   events.push({ ...joined, fields: { members: "a, b, c (learner), c" } });
-  assert.match(describe(0)[0], /^c was .* returned with an empty or a diff/);
+  assertText("a follower that returned with an empty disk", describe(0)[0]);
 });
 
 const HANDOVER: readonly Line[] = [
@@ -519,17 +513,14 @@ const HANDOVER: readonly Line[] = [
 ];
 
 Deno.test("explain() gives a handover only a cause for which it has evidence", () => {
-  assert.match(
-    findCause(HANDOVER),
-    /^a handed over leadership, and no log line/,
-  );
+  assertText("a handover for an unknown reason", findCause(HANDOVER));
   const forDisk: Line = [
     100.1,
     "a",
     "left the lead to a node with a better disk",
     { disk: "low" },
   ];
-  assert.match(findCause([...HANDOVER, forDisk]), /^the disk of a stopped/);
+  assertText("a disk that is low on space", findCause([...HANDOVER, forDisk]));
   const laterShutdown: Line[] = [
     [100.2, "b", "leader changed", { leader: "a", term: 3 }],
     [103, "b", "member leave", { member: "a" }],
@@ -537,17 +528,17 @@ Deno.test("explain() gives a handover only a cause for which it has evidence", (
   assert.doesNotMatch(findCause([...HANDOVER, ...laterShutdown]), /shut down/);
   assert.match(findCause([...HANDOVER, laterShutdown[1]]), /may be unrelated/);
   const promptShutdown: Line = [100.4, "b", "member leave", { member: "a" }];
-  assert.match(
+  assertText(
+    "a handover before a shutdown",
     findCause([...HANDOVER, promptShutdown]),
-    /^a handed over leadership, and then was shut down/,
   );
 });
 
 Deno.test("explain() gives the lost majority as the cause of the handover that it forced", () => {
   for (const reason of ["quorum_lost", "quorum_late"]) {
-    assert.match(
+    assertText(
+      "a lost majority",
       findCause([[99, "a", "stepped down", { reason }], HANDOVER[0]]),
-      /^a was running, but could not reach a majority/,
     );
   }
 });
@@ -593,10 +584,10 @@ Deno.test("explain() lists a period without a leader, and attributes it and the 
       ...SHUT_DOWN_MAJORITY,
       ...later,
     ], started).filter(({ timeMs }) => timeMs <= 61_000);
-    assert.deepEqual(explanations.map((it) => `${it.incident}: ${it.cause}`), [
-      "the cluster had no leader for 50 s: b and c were shut down: a had no majority",
-      "a was elected again (term 2): b and c were shut down: a had no majority",
-    ]);
+    assertText(
+      "a majority that was shut down",
+      explanations.map((it) => `${it.incident}: ${it.cause}`),
+    );
     const evidence = explanations.flatMap(({ evidence }) => evidence);
     assert.ok(evidence.every(({ timeMs }) => timeMs < 61_000));
   }
@@ -610,7 +601,7 @@ Deno.test("explain() lists a period without a leader after the leader and a foll
     [61, "b", "leader changed", { leader: "a", term: 2 }],
   ], { a: 60, b: -1 });
   assert.equal(period.incident, "the cluster had no leader for 50 s");
-  assert.match(period.cause, /^a was shut down, and b lost contact with c/);
+  assertText("a leader and a follower that stopped", period.cause);
 });
 
 Deno.test("explain() does not take the campaign of an isolated follower for a period without a leader", () => {
@@ -634,7 +625,7 @@ Deno.test("explain() does not attribute an election to later events or to a fail
     }],
   ];
   for (const line of unrelated) {
-    assert.match(findCause([line]), /no log line shows why$/, line[2]);
+    assertText("an unknown cause", findCause([line]));
   }
 });
 
@@ -652,7 +643,7 @@ Deno.test("explain() does not attribute a lost contact to a request or a shutdow
     [101.5, "b", "member leave", { member: "a" }],
   ];
   for (const line of unrelated) {
-    assert.match(findCause([...LOST_CONTACT, line]), /^the process of a stall/);
+    assertText("a stall of 2 s", findCause([...LOST_CONTACT, line]));
   }
 });
 
@@ -668,20 +659,26 @@ Deno.test("explain() attributes a handover only to the request that is closest t
     call(103.1, "b", "TransferLeader"),
   ];
   for (const lines of [nextTransfer, [call(80, "a", "TransferLeader")]]) {
-    assert.match(findCause([...HANDOVER, ...lines]), /no log line shows why$/);
+    assertText(
+      "a handover for an unknown reason",
+      findCause([...HANDOVER, ...lines]),
+    );
   }
   const drain = [call(98, "a", "TransferLeader"), call(100.1, "a", "Drain")];
-  assert.equal(findCause([...HANDOVER, ...drain]), "root drained a");
+  assertText("a drain", findCause([...HANDOVER, ...drain]));
 });
 
 Deno.test("explain() does not take a later restart for the cause of an election", () => {
   for (const a of [103, 3_600]) {
-    assert.match(findCause(LOST_CONTACT, { a }), /^a has been restarted since/);
+    assertText(
+      "evidence that a restart has lost",
+      findCause(LOST_CONTACT, { a }),
+    );
   }
   const laterExit: Line = [102, "b", "no link to peer", REFUSED];
-  assert.match(
+  assertText(
+    "evidence that a restart has lost",
     findCause([...LOST_CONTACT, laterExit], { a: 103 }),
-    /^a has been restarted since/,
   );
 });
 
@@ -707,7 +704,7 @@ Deno.test("explain() says that a crashed leader returned with an empty data dire
     [150, "b", "member join", { member: "a" }],
     [151, "b", "members changed", { members: "a, a (learner), b, c" }],
   ], { a: 149, b: -1, c: -1 });
-  assert.match(last?.cause, /returned with an empty or a different data/);
+  assertText("a leader that returned with an empty disk", last?.cause);
 });
 
 const ISOLATED_LEADER: readonly Line[] = [
@@ -732,10 +729,7 @@ Deno.test("explain() does not take the view of an isolated node for that of the 
       "a knew no leader for 10 s",
       `a learned that b leads (term ${term})`,
     ]);
-    assert.match(
-      explanations[0].cause,
-      /^a lost contact with b and c\. .* may have had a leader/,
-    );
+    assertText("the view of an isolated node", explanations[0].cause);
   }
 });
 

@@ -1,7 +1,10 @@
 /** Tests how explain() reports the leader changes that the remaining events show only in part. */
 import assert from "node:assert/strict";
 import { explain } from "../../../../cli/commands/monitor/explanations.ts";
+import { openTranscript } from "../../../support/texts.ts";
 import type { Line, Started } from "./synthetic_events.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 /** Returns the explanations of leader changes after an election that only its winner a remembers. */
 function explainChanges(lines: readonly Line[], started: Started) {
@@ -26,9 +29,9 @@ Deno.test("explain() does not date an election by the time at which a paused nod
     ...RESUMED_LEADER,
     [40.2, "a", "leader changed", { leader: "b", term: 2 }],
   ], { a: -1, b: 50, c: 60 });
-  assert.equal(
+  assertText(
+    "an election of which a paused node learned late",
     change.incident,
-    "b had taken over from a by this time (term 2)",
   );
   assert.match(change.cause, /^the process of a stalled/);
 });
@@ -101,9 +104,9 @@ Deno.test("explain() lists the first election in the log lines, unless it has fo
     "leader changed",
     { leader: "b", term: 10 },
   ];
-  assert.match(
+  assertText(
+    "the first election after a start",
     list(start("a", 90), start("b", 90), learn("a"), learn("b")),
-    /^b was elected \(term 10\): a and b started, and found no leader/,
   );
   assert.match(list(learn("b")), /^b was elected \(term 10\): .* reach back/);
   assert.equal(list(start("b", 0), learn("b")), "");

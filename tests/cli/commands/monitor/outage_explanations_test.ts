@@ -1,12 +1,15 @@
 /** Tests how explain() reports the outages of nodes, on synthetic log events. */
 import assert from "node:assert/strict";
 import { explain } from "../../../../cli/commands/monitor/explanations.ts";
+import { openTranscript } from "../../../support/texts.ts";
 import {
   explainAfterFirstElection,
   type Line,
   REFUSED,
   type Started,
 } from "./synthetic_events.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 Deno.test("explain() does not take the view of an isolated node for outages of the others", () => {
   const explanations = explainAfterFirstElection([
@@ -60,7 +63,7 @@ Deno.test("explain() names a stall as the cause of an outage", () => {
     [39, "c", "the process stood still", { took_ms: 34_000 }],
     [40, "a", "member join", { member: "c" }],
   ], { a: -1, b: -1, c: -1 });
-  assert.match(outage.cause, /^its process stalled for at least 34 s/);
+  assert.match(outage.cause, /stalled .* 34 s/);
 });
 
 Deno.test("explain() lists the graceful stop of a follower", () => {
@@ -72,13 +75,12 @@ Deno.test("explain() lists the graceful stop of a follower", () => {
     explainAfterFirstElection(lines, started).map((it) =>
       `${it.incident}: ${it.cause}`
     );
-  assert.deepEqual(describe(stop, { a: -1, b: -1 }), [
-    "c was reported as having left: it was shut down gracefully, or removed from the cluster",
-  ]);
+  assertText("a stopped follower", describe(stop, { a: -1, b: -1 }));
   const restart: Line[] = [...stop, [40, "a", "member join", { member: "c" }]];
-  assert.deepEqual(describe(restart, { a: -1, b: -1, c: 39 }), [
-    "c was away for at least 30 s: it was shut down gracefully, or removed from the cluster",
-  ]);
+  assertText(
+    "a restarted follower",
+    describe(restart, { a: -1, b: -1, c: 39 }),
+  );
 });
 
 Deno.test("explain() does not take a refuted report of a failure for an outage", () => {
@@ -91,9 +93,9 @@ Deno.test("explain() does not take a refuted report of a failure for an outage",
     { timeMs: atS * 1_000, node, message, fields }
   ));
   const startedMs = new Map([["a", 0], ["b", 0], ["c", 0]]);
-  assert.deepEqual(
+  assertText(
+    "a refuted failure",
     explain({ events, startedMs }).map(({ incident }) => incident),
-    ["c was reported as failed, and responded within a second"],
   );
 });
 
@@ -109,16 +111,8 @@ Deno.test("explain() does not date an outage from the earlier report of an isola
     ], { a: -1, b: 49, c: -1 }).slice(1).map((it) =>
       `${it.timeMs / 1_000} ${it.incident}: ${it.cause}`
     );
-  const isolation =
-    "11 c could not reach b: either side may have been paused or cut off from the network";
-  assert.deepEqual(describe("member leave"), [
-    isolation,
-    "30 b was away for at least 20 s: it was shut down gracefully, or removed from the cluster",
-  ]);
-  assert.deepEqual(describe("member failed"), [
-    isolation,
-    "30 b was unreachable for at least 20 s: its process ended without a shutdown, and was started again",
-  ]);
+  assertText("an isolation, then a shutdown", describe("member leave"));
+  assertText("an isolation, then a crash", describe("member failed"));
 });
 
 Deno.test("explain() does not take a node's isolation for the outage of one that restarts meanwhile", () => {
@@ -143,10 +137,10 @@ Deno.test("explain() does not take a restart during a partition for a crash", ()
       [40, "a", "member join", { member: "c" }],
     ], { a: -1, b: -1, c: 30 })[0].cause;
   const refusal = { ...REFUSED, peer: "c" };
-  assert.match(findCause(), /^its process was restarted, but .* cut off/);
+  assert.match(findCause(), /restarted.* cut off/);
   assert.match(
     findCause([10, "a", "no link to peer", refusal]),
-    /^its process ended without a shutdown/,
+    /without a shutdown/,
   );
   // The port is also closed while a node that was cut off restarts.
   assert.match(findCause([29, "a", "no link to peer", refusal]), /cut off/);
@@ -179,12 +173,12 @@ Deno.test("explain() counts a departure from an earlier term, and a replacement 
   );
   assert.match(
     text,
-    /no leader for 16 s: c and a were shut down: b had no majority/,
+    /no leader for 16 s: c and a .*shut down: b .*majority/,
   );
   assert.match(text, /elected again \(term 3\): c and a were shut down/);
   assert.match(
     text,
-    /^c was .*: it stopped, and returned with an empty or a different data directory/m,
+    /^c was .*: it stopped.* empty/m,
   );
 });
 

@@ -3,6 +3,9 @@ import assert from "node:assert/strict";
 import { judgeQueues } from "../../../../cli/commands/monitor/queue_health.ts";
 import { findStuckQueues } from "../../../../cli/shared/stuck_queues.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const OLDEST = { offset: 7, attempts: 0, ageMs: DAY_MS };
 const IDLE = {
@@ -23,9 +26,10 @@ function findStuck(first, second = first): Promise<string[]> {
 }
 
 Deno.test("findStuckQueues() reports a topic once if its oldest job keeps waiting", async () => {
-  assert.deepEqual(await findStuck([IDLE, { ...IDLE, log: "mail/1" }]), [
-    "queue mail has ready jobs and workers, but assigns no job",
-  ]);
+  assertText(
+    "a stuck queue",
+    await findStuck([IDLE, { ...IDLE, log: "mail/1" }]),
+  );
 });
 
 Deno.test("findStuckQueues() ignores a queue that makes progress", async () => {

@@ -3,6 +3,9 @@ import assert from "node:assert/strict";
 import { describeUnfitSuccessors } from "../../../../cli/commands/cluster/successors.ts";
 import { listRetentionNotices } from "../../../../cli/commands/monitor/retention_notices.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const WEEK = { retentionMs: BigInt(7 * DAY_MS), retentionBytes: 0n };
 
@@ -40,7 +43,8 @@ Deno.test("describeUnfitSuccessors() warns of a node that would delete records",
     { name: "a", role: "leader", status },
     { name: "b", role: "voter", status: { ...status, ...WEEK } },
   ];
-  assert.deepEqual(describeUnfitSuccessors({ nodes }, "a", 0), [
-    "b may become the leader, but its --retention-age is 7 d, while the leader a has no limit, so it may delete records",
-  ]);
+  assertText(
+    "a successor with a shorter retention",
+    describeUnfitSuccessors({ nodes }, "a", 0),
+  );
 });

@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { explainStorage } from "../../../../cli/commands/monitor/storage_explanations.ts";
 import { LOG_MESSAGES } from "../../../../net/telemetry/log_messages.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 Deno.test("explainStorage() words an error as a clause that follows 'because'", () => {
   const explain = (error: unknown) =>
@@ -30,8 +33,8 @@ Deno.test("explainStorage() reports damaged entries, and the repair of the same 
     event("found damaged entries", "entries 5 to 6"),
     event("repaired damaged entries", "entries 5 to 6"),
   ]);
-  assert.deepEqual(explanations.map(({ cause }) => cause), [
-    "it could not read position 7",
-    "it could not read position 7; it was repaired from another node",
-  ]);
+  assertText(
+    "damaged entries, of which some were repaired",
+    explanations.map(({ cause }) => cause),
+  );
 });

@@ -3,6 +3,9 @@ import assert from "node:assert/strict";
 import { checkStorage } from "../../../../cli/commands/monitor/storage_findings.ts";
 import { StorageStatusSchema } from "../../../../net/rpc/gen/proglog/v1/storage_pb.ts";
 import { create } from "../../../../net/rpc/protobuf.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const NOW_MS = 1_000_000;
 
@@ -39,10 +42,8 @@ Deno.test("checkStorage() does not take a new leader's time in office for the la
   assert.deepEqual(findProblems({ backup }), [
     "cannot use the archive: refused",
   ]);
-  assert.deepEqual(
+  assertText(
+    "a failing backup with a known lag",
     findProblems({ backup: { ...backup, restorableToMs: 1n } }),
-    [
-      "cannot use the archive, and the backup is at least 1 s behind: refused",
-    ],
   );
 });

@@ -8,6 +8,10 @@ import {
 } from "../../../../cli/commands/monitor/timeline.ts";
 import { takeClusterSnapshot } from "../../../../cli/shared/cluster_snapshot.ts";
 import { TestCluster } from "../../support/cluster.ts";
+import { openTranscript } from "../../../support/texts.ts";
+import { maskVarying } from "../../../support/transcript_text.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 Deno.test("replaceIdsWithNames() replaces node IDs with names, except in ID fields", () => {
   const fields = { leader: "3f78", leader_id: "3f78", term: 2, peer: "x" };
@@ -36,13 +40,13 @@ Deno.test("describeCoverage() names the nodes whose requests may be missing", ()
   assert.equal(describe(["a", "b"], 2_000), undefined);
   assert.equal(describe(["a", "b", "c"], 70_000), undefined);
   assert.doesNotMatch(describe(["a", "b"], -1), /may be missing/);
-  assert.match(
-    describe(["a", "b", "c", "d"], 2_000),
-    /^deletions, trims and other requests may be missing.*: the log lines of c reach back only to .*, and the log lines of d cannot be read\./,
+  assertText(
+    "requests that may be missing",
+    maskVarying(describe(["a", "b", "c", "d"], 2_000)),
   );
-  assert.match(
-    describe(["a", "b", "c"], -1),
-    /^this history reaches back only to .*of c reach back only to/,
+  assertText(
+    "a history that starts later than requested",
+    maskVarying(describe(["a", "b", "c"], -1)),
   );
 });
 

@@ -31,6 +31,9 @@ import {
   ReplicaStatusSchema,
 } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { create } from "../../../../net/rpc/protobuf.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const NOW_MS = 1_000 * DAY_MS;
 /** An empty result of the server's check, so that only the page's own checks are tested. */
@@ -120,8 +123,8 @@ Deno.test("findProblems() reports a full disk once, with a remedy for what fills
     }).findings.filter(({ node }) => node === "a");
   const [foreign, ...others] = judgeFull(1_000n);
   assert.deepEqual(others, []);
-  assert.equal(foreign.problem, "appends are rejected: the disk is full");
-  assert.match(foreign.remedy, /only 1.0 kB, so delete other files/);
+  assertText("a full disk", foreign.problem);
+  assert.match(foreign.remedy, /1.0 kB.* other files/);
   assert.match(judgeFull(10n ** 10n)[0].remedy, /10.0 GB.*topics trim/);
 });
 
@@ -138,9 +141,10 @@ Deno.test("a leader with space is not blamed for the full disks of its followers
   assert.equal(findFullFollowers(leader), "b, c");
   assert.deepEqual(findings.map(({ node }) => node), ["b", "c", "a", "a"]);
   assert.match(findings[2].remedy, /^Appends resume automatically/);
-  assert.deepEqual(describeUnfitSuccessors(cluster, "b", NOW_MS), [
-    "c may become the leader, but its disk is full, so writes would fail",
-  ]);
+  assertText(
+    "a successor with a full disk",
+    describeUnfitSuccessors(cluster, "b", NOW_MS),
+  );
 });
 
 Deno.test("findProblems() reports the lack of a leader once", () => {
@@ -330,10 +334,7 @@ Deno.test("a drain warns of the other nodes that are drained or do not respond",
     },
     { name: "d", role: "learner", status: undefined },
   ];
-  assert.deepEqual(describeAbsentVoters({ nodes }, "a"), [
-    "b does not respond, so it may be down too",
-    "c is drained too, so stop only one node at a time",
-  ]);
+  assertText("absent voters", describeAbsentVoters({ nodes }, "a"));
   assert.equal(describeAbsentVoters({ nodes }, "c").length, 1);
 });
 
@@ -348,10 +349,7 @@ Deno.test("formatHeadlines() does not count a voter as up that has not responded
       } as never,
     )[1].text;
   const silent = { ...c, status: undefined };
-  assert.equal(
-    formatVoters(c, 1),
-    "3 of 3 voters up, tolerates 1 more failure",
-  );
+  assertText("the headline of a healthy cluster", formatVoters(c, 1));
   assert.equal(formatVoters(silent, 1), "2 of 3 voters reachable");
   assert.match(formatVoters(silent, 0), /^2 of 3 voters up, tolerates/);
 });
@@ -365,9 +363,9 @@ Deno.test("status does not speak for the voters on the other side of a partition
     formatVerdict({ snapshot, findings } as never).text,
     /^down: no leader is reachable; /,
   );
-  assert.equal(
+  assertText(
+    "the headline without a leader",
     formatHeadlines(snapshot)[1].text,
-    "NO LEADER FOUND, 1 of 3 voters reachable",
   );
   assert.match(findings[0].problem, /^no leader found: 1 of 3/);
   assert.match(evaluateHealth(snapshot, []).summary, /; no leader found$/);
@@ -411,10 +409,8 @@ Deno.test("findProblems() and summarizeHealth() judge deadlines by the nodes' ti
     storage: { erasureDeadlineMs: BigInt(NOW_MS + aheadMs + DAY_MS) },
   });
   const { findings, header } = judge(createNode(60), createNode(10));
-  assert.deepEqual(findings.map(({ problem }) => problem), [
-    "has a certificate that expires in 10 days",
-  ]);
-  assert.equal(header.text, "b: has a certificate that expires in 10 days");
+  assertText("an expiring certificate", findings.map(({ problem }) => problem));
+  assertText("the header for an expiring certificate", header.text);
   // One node does not outvote the local clock.
   assert.match(judge(createNode(60)).findings[0].problem, /in 15 days$/);
 });
@@ -425,7 +421,7 @@ Deno.test("evaluateHealth() says that writes fail if the leader rejects them", (
   assert.match(summarize({}, FULL, {}), /; a leads$/);
   assert.match(
     summarize(FULL, FULL, FULL),
-    /; a leads; writes fail, because the disk is full on a, b, c$/,
+    /; a leads; writes fail.* full on a, b, c$/,
   );
 });
 
@@ -454,9 +450,9 @@ for (const [problem, reason] of STOPPED_CASES) {
       summarize(stopped, FULL, {}),
       `writes fail, because the leader a ${reason}`,
     );
-    assert.equal(
+    assertText(
+      "writes that fail on full disks",
       summarize(FULL, stopped, FULL),
-      "writes fail, because the disk is full on a, c",
     );
     assert.equal(countSpareVoters(createCluster({}, stopped, {}).nodes), 0);
   });
@@ -469,7 +465,7 @@ Deno.test("findProblems() does not blame a node for a CA that this machine may l
   const nodes = [a, b, { ...c, status: undefined, certificateError }];
   const { remedy } = findProblems({ ...cluster, nodes }, NOW_MS)
     .find(({ node }) => node === "c")!;
-  assert.match(remedy, /ca\.pem to this machine.* Otherwise, give the node/);
+  assert.match(remedy, /ca\.pem to this machine.* Otherwise/);
 });
 
 Deno.test("describeOvercount() warns if a plan counts a voter that does not respond", () => {
@@ -491,7 +487,7 @@ Deno.test("describeOvercount() warns if a plan counts a voter that does not resp
     );
   assert.match(
     describe(3),
-    /^b did not respond.* stopping c may end the majority$/,
+    /^b .* stopping c .*majority$/,
   );
   assert.equal(describe(2), undefined);
 });

@@ -10,6 +10,10 @@ import { compileProtobuf } from "../../../../cli/schemas/protobuf/compile.ts";
 import { linkSchema } from "../../../../cli/schemas/protobuf/link.ts";
 import { fc } from "../../../support/property.ts";
 import { threadCpuMs } from "../../../support/thread_cpu.ts";
+import { catchMessage } from "../../../support/errors.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const SOURCE = {
   references: [],
@@ -63,10 +67,6 @@ function encode(json: string, message = "One"): string {
 function decode(hex: string, message = "One"): string {
   const { indexes } = SCHEMA.createEncoder(message);
   return SCHEMA.decode(Uint8Array.fromHex(hex), indexes).json;
-}
-
-function assertRefused(action: () => unknown, message: string | RegExp): void {
-  assert.throws(action, { code: "invalid_argument", message });
 }
 
 Deno.test("a Protobuf value has the same JSON and bytes in both directions", () => {
@@ -161,75 +161,64 @@ Deno.test("encoding accepts the other spellings of ProtoJSON", () => {
 
 Deno.test("encoding refuses JSON that does not fit, with the path of the field", () => {
   for (
-    const [json, message] of [
-      ["[]", "expected an object, got an array"],
-      ['{"nope":1}', "nope: One has no such field"],
-      ['{"i32":1,"flag":true}', 'flag: "i32" already sets the oneof kind'],
-      ['{"i32":2147483648}', "i32: 2147483648 is out of range for int32"],
-      ['{"u64":-1}', "u64: -1 is out of range for uint64"],
-      ['{"i64":1.0000000000000000001}', /^i64: expected an integer/],
-      ['{"i32":""}', 'i32: expected an integer, got ""'],
-      ['{"f64":1e999}', "f64: 1e999 does not fit a double without rounding"],
-      ['{"value":{"id":9007199254740993}}', /^value.id: .* without rounding/],
-      ['{"text":1}', "text: expected a string, got 1"],
-      ['{"text":"\\ud800"}', /^text: .*lone surrogate/],
-      ['{"data":"a"}', 'data: expected a string of base64, got "a"'],
-      ['{"flag":"true"}', 'flag: expected true or false, got "true"'],
-      [
-        '{"state":"OLD"}',
-        'state: expected a value of the enum State, got "OLD"',
-      ],
-      ['{"time":"2026-02-30T00:00:00Z"}', /^time: expected a time/],
-      ['{"time":"2026-01-01T00:00:00.0000000001Z"}', /^time: expected a time/],
-      ['{"time":"0001-01-01T00:00:00+01:00"}', /^time: expected a time/],
-      ['{"span":"1s "}', /^span: expected a duration/],
-      ['{"decimal":"1e9999"}', /^decimal: expected a decimal/],
-      ['{"any":{"@type":"x/Two"}}', /^any\["@type"\]: expected the URL/],
-      ['{"@unknown":"CAE="}', /contain the known field "i32"/],
-      ['{"@unknown":"aA=="}', /^\["@unknown"\]: premature EOF/],
-      [
-        '{"order":{"items":[{},{},{"price":16777217}]}}',
-        "order.items[2].price: 16777217 does not fit a float without rounding",
-      ],
-      [
-        '{"order":{"items":[null]}}',
-        "order.items[0]: expected an object, got null",
-      ],
-      ['{"order":{"sizes":1}}', "order.sizes: expected an array, got 1"],
-      [
-        '{"order":{"states":{"a":0}}}',
-        'order.states.a: expected an integer, got "a"',
-      ],
-      ['{"order":{"states":{"1":0,"01":1}}}', /the key appears twice/],
-      [
-        '{"order":{"order_id":"","orderId":""}}',
-        /"order_id" already sets the field/,
-      ],
-    ] as const
-  ) assertRefused(() => encode(json), message);
+    const json of [
+      "[]",
+      '{"nope":1}',
+      '{"i32":1,"flag":true}',
+      '{"i32":2147483648}',
+      '{"u64":-1}',
+      '{"i64":1.0000000000000000001}',
+      '{"i32":""}',
+      '{"f64":1e999}',
+      '{"value":{"id":9007199254740993}}',
+      '{"text":1}',
+      '{"text":"\\ud800"}',
+      '{"data":"a"}',
+      '{"flag":"true"}',
+      '{"state":"OLD"}',
+      '{"time":"2026-02-30T00:00:00Z"}',
+      '{"time":"2026-01-01T00:00:00.0000000001Z"}',
+      '{"time":"0001-01-01T00:00:00+01:00"}',
+      '{"span":"1s "}',
+      '{"decimal":"1e9999"}',
+      '{"any":{"@type":"x/Two"}}',
+      '{"@unknown":"CAE="}',
+      '{"@unknown":"aA=="}',
+      '{"order":{"items":[{},{},{"price":16777217}]}}',
+      '{"order":{"items":[null]}}',
+      '{"order":{"sizes":1}}',
+      '{"order":{"states":{"a":0}}}',
+      '{"order":{"states":{"1":0,"01":1}}}',
+      '{"order":{"order_id":"","orderId":""}}',
+    ]
+  ) {
+    assertText(
+      `encode ${json}`,
+      catchMessage("invalid_argument", () => encode(json)),
+    );
+  }
 });
 
 Deno.test("decoding refuses bytes that it cannot show in full, with the path of the field", () => {
   for (
-    const [hex, message] of [
-      ["3a05", "premature EOF"],
-      ["00", /^illegal tag/],
-      ["3a01ff", "text: the string is not valid UTF-8"],
-      ["088080808010", "i32: 4294967296 exceeds 32 bits"],
-      [
-        "5a06120012020801",
-        "order.items[1].price: expected the wire type 5, got 0",
-      ],
-      [
-        "5a041a021801",
-        "order.states: an entry of the map has an unknown field",
-      ],
-      ["5a032a0180", "order.sizes: premature EOF"],
-      ["8201021801", "time: google.protobuf.Timestamp has no field 3"],
-      ["9a0100", "value: the Value has no kind"],
-      ["9a010911000000000000f87f", /^value: the Value is NaN/],
-    ] as const
-  ) assertRefused(() => decode(hex), message);
+    const hex of [
+      "3a05",
+      "00",
+      "3a01ff",
+      "088080808010",
+      "5a06120012020801",
+      "5a041a021801",
+      "5a032a0180",
+      "8201021801",
+      "9a0100",
+      "9a010911000000000000f87f",
+    ]
+  ) {
+    assertText(
+      `decode ${hex}`,
+      catchMessage("invalid_argument", () => decode(hex)),
+    );
+  }
 });
 
 Deno.test("deep and large Protobuf records are refused with little work", () => {
@@ -240,17 +229,29 @@ Deno.test("deep and large Protobuf records are refused with little work", () => 
   assert.equal(decode(deepest), nest(100));
   const length = deepest.length / 2;
   const prefix = Uint8Array.of(0x52, length % 128 + 128, length >> 7).toHex();
-  assertRefused(() => decode(prefix + deepest), /more than 100 levels/);
-  assertRefused(() => encode(nest(100_000)), /more than 100 levels/);
-  assertRefused(() => decode("6b".repeat(100_000)), /recursion depth/);
+  assert.match(
+    catchMessage("invalid_argument", () => decode(prefix + deepest)),
+    /more than 100 levels/,
+  );
+  assert.match(
+    catchMessage("invalid_argument", () => encode(nest(100_000))),
+    /more than 100 levels/,
+  );
+  assert.match(
+    catchMessage("invalid_argument", () => decode("6b".repeat(100_000))),
+    /recursion depth/,
+  );
   // Each item takes two bytes, but its JSON has the long name of a field.
   const wide = compileProtobuf({
     text: `syntax = "proto3";
       message A { repeated A list = 1; int32 ${"n".repeat(10_000)} = 2; }`,
     references: [],
   });
-  assertRefused(
-    () => wide.decode(Uint8Array.fromHex(`00${"0a00".repeat(10_000)}`)),
+  assert.match(
+    catchMessage(
+      "invalid_argument",
+      () => wide.decode(Uint8Array.fromHex(`00${"0a00".repeat(10_000)}`)),
+    ),
     /the JSON has more than \d+ characters/,
   );
   assert.ok(threadCpuMs() - startMs < 5_000);

@@ -8,6 +8,9 @@ import {
   validateLabels,
 } from "../../../../core/cluster/logs/setting_rules.ts";
 import type { Heir } from "../../../../core/cluster/logs/setting_table.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const COMPACTION = [
   "proglog.compact",
@@ -71,13 +74,9 @@ Deno.test("isProducerChange() allows only the state of streams and copies", () =
 
 Deno.test("validateLabels() rejects an invalid compaction setting", () => {
   const labels = { "proglog.compact": "yes", "proglog.compact-lag-ms": "1h" };
-  assert.deepEqual(validateLabels(Object.entries(labels)), {
-    errors: [
-      'Invalid value of the label "proglog.compact": use "on" or "off"',
-      'Invalid value of the label "proglog.compact-lag-ms": use a whole number of milliseconds with up to 15 digits',
-    ],
-    warnings: [],
-  });
+  const { errors, warnings } = validateLabels(Object.entries(labels));
+  assertText("invalid compaction settings", errors);
+  assert.deepEqual(warnings, []);
 });
 
 Deno.test("validateLabels() accepts the removal of any label, and any notation of a number of seconds", () => {
@@ -90,12 +89,9 @@ Deno.test("validateLabels() accepts the removal of any label, and any notation o
 
 Deno.test("validateLabels() only warns about an invalid time to live, which replicas accept and never apply", () => {
   const labels = new Map([["stream.ttl", "7d"]]);
-  assert.deepEqual(validateLabels(labels), {
-    errors: [],
-    warnings: [
-      'the label "stream.ttl" has an invalid value, so it does not make the topic expire; use a number of seconds',
-    ],
-  });
+  const { errors, warnings } = validateLabels(labels);
+  assert.deepEqual(errors, []);
+  assertText("an invalid time to live", warnings);
   const state = {
     logs: { get: () => undefined },
     queues: { listByLog: () => [] },

@@ -130,7 +130,7 @@ function formatResult(result: StepResult): string {
 }
 
 function omitPassedTests(output: string): string {
-  return output.replaceAll(/^.* \.\.\. ok \(\w+\)\n/gm, "").trimEnd();
+  return output.replaceAll(/^.* \.\.\. ok \(\S+\)\n/gm, "").trimEnd();
 }
 
 /**

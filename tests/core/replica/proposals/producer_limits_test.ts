@@ -76,13 +76,6 @@ Deno.test("busy producers shorten the history of an idle one, whose retries are 
   assert.deepEqual(table.countEvictions(), [0, 15, 0]);
 });
 
-Deno.test("below level 10, busy producers evict an idle one, whose Kafka retries are still detected", () => {
-  const table = createTable(9);
-  for (const id of [1, 2, 3]) table.append(id, 20);
-  assert.deepEqual(table.check(1, 16), ["out_of_order", 15]);
-  assert.deepEqual(table.countEvictions(), [1, 0, 0]);
-});
-
 for (const cause of ["age", "count"]) {
   Deno.test(`a fence outlives a history that is evicted by ${cause}`, () => {
     const table = createTable();

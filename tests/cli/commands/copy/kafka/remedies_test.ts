@@ -483,7 +483,7 @@ Deno.test("the remedies of a copy", async (t) => {
       source.add("unsure", partition.batches, batches(0, 1));
       assert.match(
         await run("unsure"),
-        /--offset 5`.*killed copy may have added/,
+        /--offset 5`.*was killed, it may have added/,
       );
       assert.match(await advance(killed), /--to TOPIC-own --offset 10`/);
     },

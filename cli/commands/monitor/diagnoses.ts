@@ -114,7 +114,7 @@ export async function checkDisk(directory: string): Promise<Diagnosis> {
   }
   const [medianMs = 0, p90Ms = 0, maxMs = 0] = computePercentiles(durationsMs);
   return {
-    observation: `on this machine, a sync in ${resolve(directory)} takes ${
+    observation: `a sync in ${resolve(directory)} takes ${
       medianMs.toFixed(1)
     } ms (maximum ${maxMs.toFixed(1)} ms)`,
     // Judge by the 90th percentile: any shared disk has an occasional slow

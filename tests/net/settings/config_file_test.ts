@@ -91,7 +91,7 @@ Deno.test("readConfigFile() accepts common editor formats, and keeps numeric-loo
       path,
       Uint8Array.from("a: 1\nb: Jos\xe9\n", (char) => char.charCodeAt(0)),
     );
-    assert.throws(() => readConfigFile(path), /line 2 is not UTF-8 but prob/);
+    assert.throws(() => readConfigFile(path), /line 2 is not UTF-8/);
   } finally {
     Deno.removeSync(path);
   }

@@ -90,7 +90,7 @@ Deno.test("the deletion of a topic is clear to the operator, the worker and doct
     await worker;
     await expect(
       "doctor",
-      /^no problems found\n+recent deletions;.*topic mail was deleted\n +because root/s,
+      /^no problems found.*\nrecent deletions;.*topic mail was deleted\n +because root/s,
     );
   }));
 

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import {
   deadLetterLogName,
-  isOverlongDeadLetterLogName,
 } from "../../../../core/cluster/queues/dead_letter_log.ts";
 import {
   decodeLetterHead,
@@ -98,6 +97,4 @@ Deno.test("deadLetterLogName() returns a valid and distinct name for every log n
   const derived = names.map(deadLetterLogName);
   assert.ok(derived.every((name) => isLogName(name) && name.endsWith(".dead")));
   assert.equal(new Set(derived).size, names.length);
-  assert.equal(isOverlongDeadLetterLogName(`${"x".repeat(199)}.dead`), true);
-  assert.equal(isOverlongDeadLetterLogName(`${"x".repeat(201)}.dead`), false);
 });

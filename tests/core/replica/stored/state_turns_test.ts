@@ -36,7 +36,7 @@ function fillAllTables(sections: Sections, nowMs: number): void {
   };
   add("user", 10_000);
   add("job", limits.QUEUE_WAITING_JOBS_MAX);
-  add("atomicWrite", limits.IDEMPOTENCY_KEY_COUNT_MAX);
+  add("atomicWrite", 100_000);
   add("transaction", limits.OPEN_TRANSACTION_COUNT_MAX);
   add("transaction", limits.OPEN_TRANSACTION_COUNT_MAX);
   // The records of a producer without an open transaction are aborted.

@@ -6,7 +6,7 @@
 import { rmSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 import { runPhases } from "./steps.ts";
-import { createUnitSteps, JOBS } from "./test_plan.ts";
+import { JOBS, selectUnitSteps } from "./test_plan.ts";
 
 const OUTPUT_DIRECTORY = "dist/coverage";
 const rootPattern = RegExp.escape(pathToFileURL(Deno.cwd()).href);
@@ -18,7 +18,7 @@ const reportArgs = [
 ];
 
 rmSync(OUTPUT_DIRECTORY, { recursive: true, force: true });
-const tests = createUnitSteps([
+const tests = selectUnitSteps(() => true, [
   `--coverage=${OUTPUT_DIRECTORY}`,
   "--coverage-raw-data-only",
 ]);

@@ -20,7 +20,7 @@ import {
   SEED_LIMIT,
   TASKS,
 } from "./test_plan.ts";
-import { listUnitTests, UNIT_GROUPS } from "./tiers.ts";
+import { GATE_TIERS, listUnitTests, UNIT_GROUPS } from "./tiers.ts";
 
 const FRESH_SEEDS_DEFAULT = "1000";
 
@@ -43,7 +43,10 @@ if (values.seeds !== undefined && task !== "sim:fresh") {
 const seed = readSeedVariable() ??
   (values.slice === undefined ? randomInt(SEED_LIMIT) : getCommitSeed());
 const change = task === "ok"
-  ? findChange(Deno.cwd(), UNIT_GROUPS.flatMap(listUnitTests))
+  ? findChange(
+    Deno.cwd(),
+    UNIT_GROUPS.flatMap((group) => listUnitTests(group, GATE_TIERS)),
+  )
   : undefined;
 const phases = planTask(task, {
   seed,

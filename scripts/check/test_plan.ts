@@ -10,6 +10,7 @@ import { FIRST_FIXED_SEED, type SimulatorPlan, SIMULATORS } from "./seeds.ts";
 import type { Phase, Step } from "./steps.ts";
 import {
   findUnitGroup,
+  GATE_TIERS,
   isSlowProcessTest,
   listProcessTests,
   listUnitTests,
@@ -49,13 +50,15 @@ interface StaticCheck extends Step {
   readonly takesFiles?: true;
 }
 
-const STATIC_CHECKS: readonly StaticCheck[] = [
-  {
-    name: "types",
-    args: ["task", "--quiet", "check"],
-    env: { DENO_V8_FLAGS: GC_FLAGS },
-    inputs: /^(?!tests\/).*\.c?ts$/,
-  },
+/** The type check, which takes a minute and is therefore in the tier "ci". */
+const TYPE_CHECK: StaticCheck = {
+  name: "types",
+  args: ["task", "--quiet", "check"],
+  env: { DENO_V8_FLAGS: GC_FLAGS },
+  inputs: /^(?!tests\/).*\.c?ts$/,
+};
+
+const QUICK_CHECKS: readonly StaticCheck[] = [
   {
     name: "format",
     args: ["fmt", "--check", "--quiet", "--permit-no-files"],
@@ -85,6 +88,8 @@ const STATIC_CHECKS: readonly StaticCheck[] = [
   },
 ];
 
+const STATIC_CHECKS: readonly StaticCheck[] = [TYPE_CHECK, ...QUICK_CHECKS];
+
 const EXECUTABLE = join(ROOT, "dist", "proglog");
 const COMPILE: Step = {
   name: "executable",
@@ -97,7 +102,7 @@ const COMPILE: Step = {
  */
 export const JOBS: number = Math.min(2 * navigator.hardwareConcurrency, 16);
 
-/** The tasks of deno.json that run tests. "ok" is the part of the tier "test" that concerns a change. */
+/** The tasks of deno.json that run tests. "ok" runs the checks and unit tests that concern a change. */
 export const TASKS = [
   "ok",
   "test",
@@ -160,7 +165,7 @@ function listSteps(
     case "test": {
       const simulations = SIMULATORS.map(createFixedStep);
       const tests = [...createUnitSteps(), ...createProcessSteps("test")];
-      return { concurrent: [...STATIC_CHECKS, ...simulations, ...tests] };
+      return { concurrent: [...tests, ...simulations, ...QUICK_CHECKS] };
     }
     case "test:ci": {
       // A selection names files, so each of them needs a step.
@@ -170,8 +175,9 @@ function listSteps(
       );
       return {
         concurrent: [
-          ...SIMULATORS.flatMap(createRegressionSteps),
           ...addVariables(tests, { PROGLOG_BIN: EXECUTABLE }),
+          ...SIMULATORS.flatMap(createRegressionSteps),
+          TYPE_CHECK,
         ],
       };
     }
@@ -199,12 +205,7 @@ function listChangeSteps({ paths, deleted, tests }: Change): Step[] {
     const args = [...check.args, ...files];
     return files.length === 0 ? [] : [{ ...check, args }];
   });
-  const groups = createUnitSteps().flatMap((step) => {
-    const files = listUnitTests(step.name).filter((it) => tests.includes(it));
-    const args = [...step.args, ...files];
-    return files.length === 0 ? [] : [{ ...step, args }];
-  });
-  return [...checks, ...groups];
+  return [...checks, ...selectUnitSteps((file) => tests.includes(file))];
 }
 
 function listSoakSteps(seed: number): TaskSteps {
@@ -292,12 +293,25 @@ function createSimulatorStep(name: string, { from, count }: SeedRange): Step {
   };
 }
 
-/** Returns the steps of the unit tests, with additional flags for `deno test`. */
-export function createUnitSteps(flags: readonly string[] = []): Step[] {
-  return UNIT_GROUPS.map((group) => ({
-    name: group,
-    args: getUnitArguments(group, flags),
-  }));
+/** Returns the steps of the unit tests in the tier "test". */
+function createUnitSteps(): Step[] {
+  return UNIT_GROUPS.filter((name) => listUnitTests(name).length > 0)
+    .map((name) => ({ name, args: getUnitArguments(name) }));
+}
+
+/**
+ * Returns the steps of the unit tests of `GATE_TIERS` that satisfy a predicate, with
+ * additional flags for `deno test`.
+ */
+export function selectUnitSteps(
+  isSelected: (file: string) => boolean,
+  flags: readonly string[] = [],
+): Step[] {
+  return UNIT_GROUPS.flatMap((name) => {
+    const files = listUnitTests(name, GATE_TIERS).filter(isSelected);
+    const args = [...getUnitArguments(name, flags), ...files];
+    return files.length === 0 ? [] : [{ name, args }];
+  });
 }
 
 /** Returns the arguments of `deno` that run a group of unit tests in one process. */

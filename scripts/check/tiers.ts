@@ -1,10 +1,10 @@
 /**
  * Assigns each test file to a tier. test_plan.ts turns the tiers into steps.
  *
- * - "test" needs only Deno and npm packages. Its budget is 7 minutes on two
+ * - "test" needs only Deno and npm packages. Its budget is 5 minutes on two
  *   cores.
  * - "ci" needs other programs, root and the git history. With the installation
- *   and the first tier, its budget is 30 minutes.
+ *   and the first tier, its budget is 25 minutes.
  * - "ecosystem" runs third-party applications and test suites.
  * - "soak" has no budget. Its task also repeats the other tiers, with other
  *   seeds, all releases and tests of full size.
@@ -20,10 +20,13 @@ export const TIERS = ["test", "ci", "ecosystem", "soak"] as const;
 /** The name of a tier. */
 export type Tier = typeof TIERS[number];
 
+/** The tiers that `.ci/run` runs. */
+export const GATE_TIERS: readonly Tier[] = ["test", "ci"];
+
 /**
  * The folders whose unit tests share a process, with the slowest first. A file
- * belongs to the innermost folder that contains it, unless it is listed in
- * `PROCESS_TESTS`. All groups are in the tier "test".
+ * belongs to the innermost folder that contains it, and is in the tier "test" unless
+ * it is listed in `PROCESS_TESTS`.
  */
 export const UNIT_GROUPS: readonly string[] = [
   "tests/cli",
@@ -44,8 +47,8 @@ export const UNIT_GROUPS: readonly string[] = [
 ];
 
 /**
- * The unit tests that take several seconds at their smallest size. They are in
- * the tier "ci", and the tier "test" has shorter tests of the same code.
+ * The unit tests that take two seconds of CPU time or more at their smallest size. They
+ * are in the tier "ci".
  */
 const SLOW_UNIT_TESTS: readonly string[] = [
   // Tests that fill a limit at its real size.
@@ -66,14 +69,57 @@ const SLOW_UNIT_TESTS: readonly string[] = [
   "tests/net/gateway/grpc/many_streams_test.ts",
   "tests/net/{protocol/grpc/stalled_streams,transport/pooled_buffers}_test.ts",
   // Long scenarios.
-  "tests/cli/commands/backup/{imported_records,transactions}_test.ts",
+  "tests/cli/commands/{backup,copy}/**/*_test.ts",
   "tests/cli/commands/storage/storage_test.ts",
   "tests/core/archive/{inspection,ownership_evidence}_test.ts",
   "tests/core/replica/packs/{failed_job,intake_controller,replacement}_test.ts",
-  "tests/sim/node/{abandoned_request,broken_node,membership,rolling_upgrade,stale_access}_test.ts",
+  "tests/sim/node/*_test.ts",
   // Further seeds of the simulators.
   "tests/sim/{groups,groups/consumer_protocol,raft}/simulation_test.ts",
-  "tests/sim/node/kafka_retries_test.ts",
+  "tests/sim/{queue/queue_sim,swim/gossip_sim}_test.ts",
+  // Files with many cases, or with long ones.
+  "tests/cli/limits_test.ts",
+  "tests/cli/commands/access/{filtered_listings,schedules}_test.ts",
+  "tests/cli/commands/cluster/cluster_commands_test.ts",
+  "tests/cli/commands/monitor/{archive_outage,change_explanations,partial_checks,reader_notices}_test.ts",
+  "tests/cli/commands/queues/job_ids_test.ts",
+  "tests/cli/commands/records/schemas_test.ts",
+  "tests/cli/commands/security/{certs,renewal}_test.ts",
+  "tests/cli/commands/topics/{readers,repeated_changes}_test.ts",
+  "tests/cli/commands/transactions/log_ends_test.ts",
+  "tests/cli/shared/{cluster_snapshot,cluster_time,command_trace,node_machine_clock,wrong_leader_ages}_test.ts",
+  "tests/core/archive/{ownership,sweep}_test.ts",
+  "tests/core/cluster/topics/topics_test.ts",
+  "tests/core/cluster/transactions/transactions_test.ts",
+  "tests/core/kafka/assignors/assign_test.ts",
+  "tests/core/log/{crash_history,damage,disk_failure,many_logs}_test.ts",
+  "tests/core/log/index/{entry_summaries,index_file}_test.ts",
+  "tests/core/log/read/scattered_entries_test.ts",
+  "tests/core/log/recovery/log_repairer_test.ts",
+  "tests/core/log/segment/padding_test.ts",
+  "tests/core/pack/{compaction,pack_reader}_test.ts",
+  "tests/core/raft/bad_network_test.ts",
+  "tests/core/replica/forced_election_test.ts",
+  "tests/core/replica/packs/transactions_test.ts",
+  "tests/core/replica/tasks/stalls_test.ts",
+  "tests/net/agent/{call_traces,kafka_part}_test.ts",
+  "tests/net/auth/rotate_ca_test.ts",
+  "tests/net/client/{combined_calls,job_answers,job_queue,job_races,stopping,subscription_outages,work_lifecycle}_test.ts",
+  "tests/net/client/resumable/store_test.ts",
+  "tests/net/gateway/connect/tokens_test.ts",
+  "tests/net/gateway/kafka/offsets_test.ts",
+  "tests/net/service/transactional_logs_test.ts",
+  "tests/net/service/access/{changes,revocation}_test.ts",
+  "tests/net/service/kafka/consumer_groups/consumer_protocol_test.ts",
+  "tests/net/service/ledger/full_disk_test.ts",
+  "tests/net/service/limits/subject_limits_test.ts",
+  "tests/net/service/queues/{dead_jobs,dead_letters,many_queues}_test.ts",
+  "tests/net/service/queues/erasure/result_erasure_test.ts",
+  "tests/net/service/records/import_batches_test.ts",
+  "tests/net/service/streams/{state_deltas,stream_appender}_test.ts",
+  "tests/net/transport/{http_port,listener}_test.ts",
+  "tests/net/transport/peer/{peer_frame,peer_links}_test.ts",
+  "tests/net/transport/tls/{failed_handshakes,trust}_test.ts",
 ];
 
 /** The other files of the tier "ci" that take over a minute, with the slowest first. */
@@ -184,6 +230,9 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   // Kills at a high rate of records. interop/kafka_restarts_test.ts checks the records
   // of the same library through a kill, and the group simulator crashes consumers.
   { tier: "ecosystem", pattern: "tests/interop/kafka_failover_test.ts" },
+  // Fixed seeds that reach every common event, or that clone disks. The first tier
+  // runs the same simulators with fewer seeds.
+  { tier: "soak", pattern: "tests/sim/{node,replica}/*_simulation_test.ts" },
   // The slowest files start first, so that no core is idle at the end.
   ...[...SLOW_PROCESS_TESTS, ...SLOW_UNIT_TESTS].map((pattern) => ({
     tier: "ci" as const,
@@ -194,9 +243,6 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
     pattern:
       "tests/{combinations,compat,e2e,formats,host,interop,loops}/**/*_test.ts",
   },
-  // Fixed seeds that reach every common event, or that clone disks. The first tier
-  // runs the same simulators with fewer seeds.
-  { tier: "soak", pattern: "tests/sim/{node,replica}/*_simulation_test.ts" },
   // Builds the bundle.
   { tier: "ci", pattern: "tests/scripts/bundle_test.ts" },
   // Checks that a hostile client or server cannot bypass security.
@@ -212,15 +258,21 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
 
 /** Lists the test files of a tier, relative to the repository. */
 export function listTests(tier: Tier): string[] {
-  const unitTests = tier === "test" ? UNIT_GROUPS.flatMap(listUnitTests) : [];
+  const unitTests = tier === "test"
+    ? UNIT_GROUPS.flatMap((group) => listUnitTests(group))
+    : [];
   return [...unitTests, ...listProcessTests(tier)];
 }
 
-/** Lists the files of a group of unit tests. An unknown group has none. */
-export function listUnitTests(group: string): string[] {
-  const processTests = assignProcessTests();
+/** Lists the files of a group of unit tests in some tiers. An unknown group has none. */
+export function listUnitTests(
+  group: string,
+  tiers: readonly Tier[] = ["test"],
+): string[] {
+  const assigned = assignProcessTests();
   return glob(`${group}/**/*_test.ts`).filter((file) =>
-    !processTests.has(file) && findUnitGroup(file) === group
+    findUnitGroup(file) === group &&
+    tiers.includes(assigned.get(file) ?? "test")
   );
 }
 

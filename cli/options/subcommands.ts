@@ -46,7 +46,8 @@ export function explainUnknownSubcommand(
     ? command
     : findDefaultingParent(command);
   const [word] = command.args;
-  if (!parent?.parent || !word || word.startsWith("-")) return undefined;
+  if (!parent || !word || word.startsWith("-")) return undefined;
+  if (!parent.parent) return explainMissingGroup(parent, word, message);
   const isCause = message.startsWith("unknown option")
     ? command.registeredArguments.length === 0 || isVerb(parent, word)
     : /^(unknown command|too many arguments)/.test(message);
@@ -55,6 +56,22 @@ export function explainUnknownSubcommand(
   return {
     command: parent,
     message: `${problem} command '${word}'. ${formatAdvice(parent, word)}`,
+  };
+}
+
+/** Returns a better message if an unknown command of the program is one of some groups. */
+function explainMissingGroup(
+  program: AnyCommand,
+  word: string,
+  message: string,
+): { readonly command: AnyCommand; readonly message: string } | undefined {
+  const paths = visibleCommands(program)
+    .filter((group) => listNames(group).includes(word))
+    .map((group) => `\`proglog ${group.name()} ${word}\``);
+  if (paths.length === 0 || !message.startsWith("unknown command")) return;
+  return {
+    command: program,
+    message: `unknown command '${word}'. Did you mean ${paths.join(" or ")}?`,
   };
 }
 

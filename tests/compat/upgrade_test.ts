@@ -159,7 +159,7 @@ testWithRelease(
       const flag = ["--feature-level-pin", `${PREVIOUS_RELEASE_LEVEL}`];
       await assertRefused(flag, /without --feature-level-pin/);
       await cluster.run("cluster", "feature-level", "pin");
-      await assertRefused([], /cluster feature-level unpin/);
+      await assertRefused([], /with --feature-level-pin 16/);
       await upgrade.run("unpin", LAST);
       await upgrade.run("stop", LAST);
       await upgrade.run("start", LAST);

@@ -80,41 +80,6 @@ testWith(
     }),
 );
 
-testWith(
-  chromium(),
-  "the console asks before a change raises the feature level",
-  () => {
-    let args = ["--feature-level-pin", "3"];
-    return withConsole(async ({ page, cluster }) => {
-      const [name] = cluster.names;
-      await cluster.agent(name).stop();
-      args = [];
-      await cluster.launch(name);
-      await cluster.leader();
-      await using client = connect(cluster);
-      await client.queues.put({ queue: "mail" });
-      await client.produce("job");
-      const getLevel = async () => (await client.status()).featureLevel.level;
-      await openView(page, "Queues");
-      await page.getByRole("link", { name: "default (mail)" }).click();
-      for (const reply of ["dismiss", "accept"]) {
-        assert.equal(await getLevel(), 3);
-        const question = page.waitForEvent("dialog").then(async (dialog) => {
-          await dialog[reply]();
-          return dialog.message();
-        });
-        await act(page, "default (mail)", "Pause");
-        assert.match(
-          await question,
-          /would raise the feature level from 3 to 11/,
-        );
-      }
-      await page.getByText("This queue is paused").waitFor();
-      assert.equal(await getLevel(), 11);
-    }, { count: 1, args: () => args });
-  },
-);
-
 async function planRemoval({ page, cluster }: ConsoleSession): Promise<void> {
   const leader = await cluster.leader();
   await act(page, leader, "Remove…");

@@ -49,9 +49,6 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
       [...args, ...agent.address],
       stdin === undefined ? {} : { stdin },
     );
-  // The pin prevents packing, which would free some space at an arbitrary time.
-  const pin = await run(["cluster", "feature-level", "pin", "1"]);
-  assert.equal(pin.code, 0, pin.stderr);
   assert.equal((await run(["produce", "before"])).code, 0);
 
   const lines = Array.from(

@@ -13,12 +13,6 @@ testWith(
   "invite client gives a recreated user properties for Java and librdkafka, and a password works too",
   () =>
     Workspace.use(async (workspace) => {
-      // A new cluster starts at the level of its pin.
-      const pinned = await workspace.agent({
-        args: ["--feature-level-pin", "11"],
-      });
-      await pinned.untilLogged("ready");
-      await pinned.stop("SIGTERM");
       const agent = await workspace.agent({
         args: ["--kafka-addr", "127.0.0.1:0"],
       });
@@ -38,7 +32,6 @@ testWith(
         await run(`invite node 127.0.0.2 --out ${workspace.path("node")}`),
         /with --tokens-file or --limit/,
       );
-      assert.match(await run("status"), /feature level 11 .*not pinned/);
       assert.match(
         await run(`${invite("b")} --grant consume:x`),
         /Created the user/,

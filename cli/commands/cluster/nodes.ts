@@ -38,6 +38,7 @@ import {
   printNotice,
 } from "../../terminal/output.ts";
 import {
+  addUpgradeEffect,
   describeAbsentVoters,
   describeOvercount,
   describeRestartRisks,
@@ -216,11 +217,12 @@ function formatDrainEnd(
  */
 async function checkStop(
   options: ClientOptions,
-  plan: Plan,
+  preview: Plan,
   { nodeName, force }: { readonly nodeName: string; readonly force: boolean },
 ): Promise<{ plan: Plan; warnings: string[] }> {
   const snapshot = await tryTakeSnapshot(options);
-  if (snapshot === undefined) return { plan, warnings: [] };
+  if (snapshot === undefined) return { plan: preview, warnings: [] };
+  const plan = addUpgradeEffect(snapshot, preview, nodeName);
   printRisks([
     ...describeRestartRisks(snapshot, nodeName),
     ...describeAbsentVoters(snapshot, nodeName),

@@ -4,7 +4,12 @@ import type {
   ClusterSnapshot,
   NodeSnapshot,
 } from "../../shared/cluster_snapshot.ts";
-import { hasFullDisk, isDrained } from "../../shared/node_problems.ts";
+import {
+  findStopReason,
+  hasFullDisk,
+  isDrained,
+} from "../../shared/node_problems.ts";
+import { findRollingUpgrade } from "../../shared/rolling_upgrade.ts";
 import { findWrongClocks } from "../../shared/wrong_clocks.ts";
 import { findLowerLimits } from "../monitor/retention_notices.ts";
 
@@ -79,7 +84,7 @@ function listLeaderProblems(
 }
 
 /**
- * Returns a warning for each voter other than `drained` that is drained or does not respond.
+ * Returns a warning for each voter other than `drained` that is drained or cannot vote.
  * The plan of a drain counts such a voter until the cluster has detected its failure.
  */
 export function describeAbsentVoters(
@@ -91,6 +96,7 @@ export function describeAbsentVoters(
     if (status === undefined) {
       return `${name} does not respond, so it may be down too`;
     }
+    if (findStopReason(status)) return `${name} has stopped serving`;
     return isDrained(status)
       ? `${name} is drained too, so stop only one node at a time`
       : [];
@@ -141,11 +147,38 @@ export function describeSilentMajority(
   } did not respond, so the other voters may have no majority`;
 }
 
+/**
+ * Adds to the plan of a stop what it means for a rolling upgrade: the last older node
+ * takes the rollback with it, and under a pin also the only possible leader.
+ */
+export function addUpgradeEffect(
+  snapshot: ClusterSnapshot,
+  plan: Plan,
+  stopped: string,
+): Plan {
+  const upgrade = findRollingUpgrade(snapshot);
+  if (upgrade?.lastOlder !== stopped) return plan;
+  const { blockingPin, targetLevel } = upgrade;
+  if (blockingPin === undefined) {
+    const remark =
+      `${stopped} is the last node of the older release: when it stops or is drained, the feature level rises to ${targetLevel}, which ends the rollback`;
+    return { ...plan, remarks: [...plan.remarks, remark] };
+  }
+  const refusal = plan.refusal ?? {
+    why: `no other node can lead at the pinned feature level ${blockingPin}`,
+    wayOut: "run `proglog cluster feature-level unpin` first",
+    canBeForced: false,
+  };
+  return { ...plan, refusal };
+}
+
+/** Returns the nodes that do not respond to their peers, as far as a snapshot shows. */
 function listSilent(
   { nodes }: ClusterSnapshot,
   names: readonly string[],
 ): string[] {
   return nodes
-    .filter(({ name, status }) => status === undefined && names.includes(name))
+    .filter(({ status }) => status === undefined || findStopReason(status))
+    .filter(({ name }) => names.includes(name))
     .map(({ name }) => name);
 }

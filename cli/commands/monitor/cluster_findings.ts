@@ -3,6 +3,7 @@
  * remedy.
  */
 import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
+import { findRollingUpgrade } from "../../shared/rolling_upgrade.ts";
 import { findSettingDifferences } from "../../shared/setting_differences.ts";
 import { describeUnsupportedLevel } from "../../../core/cluster/features/feature_levels.ts";
 import {
@@ -75,6 +76,7 @@ export function findProblems(
     })),
     ...checkPossibleLoss(snapshot),
     ...checkUpgrade(snapshot),
+    ...checkPin(snapshot),
     ...nodes.flatMap((node) => {
       const cause = checkOtherCluster(node) ?? checkVersion(node, snapshot);
       if (cause !== undefined) return [cause];
@@ -204,6 +206,20 @@ function getQuorumRemedy(snapshot: ClusterSnapshot): string {
     : `Start ${
       unreachable.join(", ")
     }, or repair the network: a node with an empty data directory can vote only after the others have elected a leader. ${recovery}`;
+}
+
+/** Reports a pin that will keep an upgrade from ending. */
+function checkPin(snapshot: ClusterSnapshot): Finding[] {
+  const upgrade = findRollingUpgrade(snapshot);
+  if (upgrade?.blockingPin === undefined) return [];
+  return [{
+    severity: "care",
+    node: "",
+    problem:
+      `the feature level is pinned at ${upgrade.blockingPin}, but the upgraded nodes need level ${upgrade.targetLevel}, so writes fail once no older node can lead`,
+    remedy:
+      "Run `proglog cluster feature-level unpin`, or roll the upgraded nodes back",
+  }];
 }
 
 /** Reports a leader that accepts no writes because an upgrade cannot end. */

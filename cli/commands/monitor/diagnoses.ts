@@ -160,7 +160,7 @@ export async function checkNodes(
       }`,
       remedy: mixedVersions === undefined
         ? undefined
-        : "Finish the upgrade: mixed versions are meant to be temporary",
+        : "Finish the upgrade, or roll it back. The rollback ends when the last older node stops",
     },
     ...await checkClocks(snapshot, options),
     ...nodeDiagnoses.flat().filter((result) => result !== undefined),

@@ -100,12 +100,13 @@ export function throwIfPinned(
   const stored = change === undefined ? features.pin : decodePinCommand(change);
   const pin = flag ?? (features.isCurrent ? undefined : stored);
   if (pin === undefined || pin >= supportedLevel) return;
+  // A stopped node cannot learn that the cluster has removed its pin.
   const remedy = flag === undefined
-    ? `run \`proglog cluster feature-level unpin\` on the running cluster, or start this agent with --feature-level-pin ${supportedLevel}`
+    ? `start the new agents once with --feature-level-pin ${supportedLevel}, even if you have unpinned the cluster since this node stopped`
     : "start this agent without --feature-level-pin";
   throw new ProglogError(
     "invalid_argument",
-    `Cannot start: the feature level is pinned at ${pin}, and this release needs level ${supportedLevel}. The data is unchanged. To end the pin, and with it the rollback, ${remedy}`,
+    `Cannot start: the feature level is pinned at ${pin}, and this release needs level ${supportedLevel}. The data is unchanged. To upgrade as docs/upgrades.md describes, ${remedy}`,
     { details: { kind: "feature_pinned", pin } },
   );
 }

@@ -141,6 +141,7 @@ Deno.test("a usage error says what was probably meant", async () => {
     ["groups lsit", /`proglog groups list`\?/],
     ["topics --json delete a", /misplaced command 'delete'/],
     ["consume --log --topic a", /--log takes the flag --topic/],
+    ["servers", /unknown command.* `proglog cluster servers`\?/],
     ["consume a", /Did you mean --topic a\?/],
     ["topics describe --topic a", /Pass the name as an argument/],
   ];

@@ -5,7 +5,7 @@
 import { spawnSync } from "node:child_process";
 import { dirname, join } from "node:path";
 import type { Change } from "./changes.ts";
-import { type Release, RELEASES } from "./released.ts";
+import { LAST_RELEASE, type Release, RELEASES } from "./released.ts";
 import { FIRST_FIXED_SEED, type SimulatorPlan, SIMULATORS } from "./seeds.ts";
 import type { Phase, Step } from "./steps.ts";
 import {
@@ -168,6 +168,10 @@ function listSteps(
       return { concurrent: [...tests, ...simulations, ...QUICK_CHECKS] };
     }
     case "test:ci": {
+      const env = {
+        PROGLOG_BIN: EXECUTABLE,
+        TEST_RELEASES: Deno.env.get("TEST_RELEASES") || LAST_RELEASE.version,
+      };
       // A selection names files, so each of them needs a step.
       const tests = createProcessSteps(
         "ci",
@@ -175,7 +179,7 @@ function listSteps(
       );
       return {
         concurrent: [
-          ...addVariables(tests, { PROGLOG_BIN: EXECUTABLE }),
+          ...addVariables(tests, env),
           ...SIMULATORS.flatMap(createRegressionSteps),
           TYPE_CHECK,
         ],

@@ -128,9 +128,24 @@ class History {
     damagedIndexes: number[] = [],
   ): Promise<void> {
     const { world, node } = this.broker;
+    if (damagedIndexes.length > 1) {
+      // Several entries may hide changes of the members, so the node needs a later one.
+      const change = {
+        kind: "readdress",
+        id: NODE,
+        name: NODE,
+        address: "b:1",
+      };
+      assert(
+        (await world.time.settled(this.replica.changeMembership(change))).ok,
+      );
+    }
     await world.time.run(1_100);
     if (exit === "stop") await world.stop(NODE);
     else world.kill(NODE);
+    if (exit === "kill" && damagedIndexes.length > 1) {
+      node.disk.remove("/data/default/checkpoint");
+    }
     for (const index of damagedIndexes) flipEntry(node.disk, index);
     await world.open(NODE);
     this.broker = new TestBroker(world, node);

@@ -140,7 +140,7 @@ Deno.test("the service Access audits changes, and no output shows a secret or ha
       const command of [
         "doctor",
         "status",
-        "explain",
+        "doctor history",
         "users list",
         "access export",
       ]

@@ -55,10 +55,7 @@ Deno.test("--dry-run prints a plan for each destructive command and changes noth
       "the last entry is kept",
     );
     const setAgeLimit = ["topics", "set", "default", "--retention-age", "1h"];
-    assert.match(
-      (await dryRun(...setAgeLimit)).remarks.join(),
-      /no records are deleted/,
-    );
+    assert.equal((await dryRun(...setAgeLimit)).records, 0);
     assert.equal((await dryRun("topics", "delete", "orders")).cursor_count, 1);
     const reset = ["groups", "reset", "billing", "--topic", "orders", "--to"];
     assert.equal((await dryRun(...reset, "earliest")).cursors[0].repeated, 1);

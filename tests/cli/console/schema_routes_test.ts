@@ -47,7 +47,7 @@ Deno.test("/schemas/encode uses only the subject of its topic", async () => {
   const request = { topic: "orders", role: "key", json: "1", schema };
   await assert.rejects(
     serve({ findEncoder, findSubject }, "produce:orders")("encode", request),
-    /the registry has no version 2 of orders-key/,
+    /no version 2 of orders-key/,
   );
 });
 

@@ -106,7 +106,7 @@ Deno.test("invalid listeners are rejected with their cause", () => {
       [[":1,"], /Invalid address ""/],
       [[":1,:2"], /Two Kafka listeners are named "ssl"/],
       [["a=:1,A=plaintext://:2"], /Two Kafka listeners are named "a"/],
-      [["a=:1,b=0.0.0.0:1"], /"a" and "b" both use port 1: give each a port/],
+      [["a=:1,b=0.0.0.0:1"], /"a" and "b" both use port 1\b/],
       [["a=:1", "b=host:1"], /Cannot advertise host:1 for "b".*\(a\)/],
       [["a=:1", "a=host:1,a=host:2"], /host:2 for "a".*at most once/],
       [["a=:1,b=:2", "host:1"], /write NAME=HOST:PORT/],

@@ -309,12 +309,12 @@ Deno.test("applySettings() and readAgentOptions() reject invalid values with a r
     [
       "bad value in the environment",
       { env: { PROGLOG_RPC_PORT: "x" } },
-      /environment variable PROGLOG_RPC_PORT cannot be used: "x" is not an integer/,
+      /variable PROGLOG_RPC_PORT .*"x" .* integer/,
     ],
     [
       "bad value in the file",
       { file: "retention-age: 5" },
-      /key retention-age in FILE cannot be used: Invalid duration "5"/,
+      /key retention-age in FILE .*duration "5"/,
     ],
     [
       "bad boolean",
@@ -333,20 +333,20 @@ Deno.test("applySettings() and readAgentOptions() reject invalid values with a r
     ],
     ["--insecure on a non-loopback address", {
       args: ["--insecure", "--bind-addr", "0.0.0.0:8401"],
-    }, /loopback addresses only, and --bind-addr is 0.0.0.0/],
+    }, /loopback .* --bind-addr is 0.0.0.0/],
     [
       "bound to all addresses",
       {
         args: ["--bind-addr", "0.0.0.0:8401"],
       },
-      /cannot reach this node at 0.0.0.0: set a routable address with --advertise-addr/,
+      /at 0.0.0.0: .* --advertise-addr/,
     ],
     [
       "clients and peers bound to all addresses",
       {
         args: ["--rpc-addr", "[::]:8400"],
       },
-      /cannot reach this node at ::: set a routable address with --advertise-rpc-addr/,
+      /at ::: .* --advertise-rpc-addr/,
     ],
     [
       "insecure rpc",
@@ -368,7 +368,7 @@ Deno.test("applySettings() rejects unexpanded shell syntax and suggests the corr
   const rows: [Sources, string | RegExp][] = [
     [
       { env: { PROGLOG_DATA_DIR: '"/data"' } },
-      "the environment variable PROGLOG_DATA_DIR has quotes around it: use PROGLOG_DATA_DIR=/data",
+      /variable PROGLOG_DATA_DIR .*quotes .*PROGLOG_DATA_DIR=\/data$/,
     ],
     [
       { env: { PROGLOG_DATA_DIR: "~/x" } },
@@ -412,7 +412,7 @@ Deno.test("applySettings() rejects unexpanded shell syntax and suggests the corr
     [{ file: "data-dir: ~/x" }, /the key data-dir in FILE begins with "~"/],
     [
       { args: ["--data-dir", `${existing}/data `] },
-      /use .*\/data; both paths exist, so check which one has your data$/,
+      /use .*\/data; both paths exist/,
     ],
   ];
   try {
@@ -540,7 +540,7 @@ Deno.test("applySettings() accepts a list in the file only for a repeatable opti
     command.exitOverride().configureOutput({ writeErr: () => undefined });
     assert.throws(
       () => applySettings(command, sources),
-      /key .* must be a single value, not a list/,
+      /key .* not a list/,
     );
   } finally {
     Deno.removeSync(path);

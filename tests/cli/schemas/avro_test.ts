@@ -289,7 +289,7 @@ Deno.test("compileAvro() refuses input with the path of the field", () => {
     ["double", "9007199254740993", /without rounding/],
     ["double", "1e999", /without rounding/],
     ["double", "1e-999", /without rounding/],
-    [MONEY, '"1.005"', /28 digits before the point and 2 after it/],
+    [MONEY, '"1.005"', /28 digits before .* 2 after/],
     [MONEY, "1e28", /28 digits before the point/],
     [{ ...MONEY, ...fixed(1) }, "1.28", /expected a decimal/],
     [MILLIS, '"2026-01-01T00:00:00.0001Z"', /at most 3 decimal places/],

@@ -16,6 +16,9 @@ import {
 } from "../../../cli/shared/queue_table.ts";
 import { findStuckQueues } from "../../../cli/shared/stuck_queues.ts";
 import { HOUR_MS } from "../../../core/timing/time.ts";
+import { openTranscript } from "../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const QUEUE = {
   ...{ open: 6, running: 0, delayed: 0, failed: 0, dead: 0 },
@@ -41,9 +44,10 @@ Deno.test("formatQueueTable() marks running jobs and workers as lower bounds", (
 });
 
 Deno.test("findQueueProblems() does not claim that a queue has no workers", () => {
-  assert.deepEqual(findQueueProblems(QUEUE).map(({ problem }) => problem), [
-    "job 7 has been open for at least 60 min, and its workers have not reconnected to the leader",
-  ]);
+  assertText(
+    "an old job of absent workers",
+    findQueueProblems(QUEUE).map(({ problem }) => problem),
+  );
 });
 
 Deno.test("findStuckQueues() ignores a queue whose jobs an absent worker may be running", async () => {
@@ -53,9 +57,9 @@ Deno.test("findStuckQueues() ignores a queue whose jobs an absent worker may be 
 
 Deno.test("formatPauseResult() does not imply that no job is running", () => {
   const result = { queues: 1, changed: 1, running: 0, hasAbsentWorkers: true };
-  assert.match(
+  assertText(
+    "a pause with absent workers",
     formatPauseResult("pause", "queue mail", result),
-    /^paused queue mail; .* may still be running jobs$/,
   );
 });
 

@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { describeLeaderClock } from "../../../cli/shared/cluster_time.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
+import { openTranscript } from "../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 Deno.test("describeLeaderClock() warns only if the leader's clock is wrong", () => {
   const describe = (...skewsMs: number[]) =>
@@ -10,10 +13,7 @@ Deno.test("describeLeaderClock() warns only if the leader's clock is wrong", () 
       role: n === 0 ? "leader" : "voter",
       status: { nodeName: "abc"[n], nowMs: BigInt(Date.now() + skewMs) },
     })) as never);
-  assert.equal(
-    describe(45 * DAY_MS, 0, 0),
-    "warning: the ages may be wrong, because a leads and its clock is 45 d ahead of the clock of b",
-  );
+  assertText("a leader whose clock is ahead", describe(45 * DAY_MS, 0, 0));
   assert.equal(describe(0, 45 * DAY_MS, 0), undefined);
   assert.equal(describe(DAY_MS, DAY_MS, DAY_MS), undefined);
 });

@@ -13,6 +13,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../../cli/options/options.ts";
+import { errorWith } from "../../support/errors.ts";
 
 /** A simulated machine with its own directories and listening addresses. */
 class Machine {
@@ -114,10 +115,14 @@ Deno.test("useLocalAgent() reports the agent's directory if there is no client c
   Deno.removeSync(join(machine.directory, "agents", "root-client.pem"));
   machine.registerAgent("log4", machine.listen("127.0.0.2"));
   const command = await machine.command();
-  assert.throws(() => readClientOptions(command), {
-    code: "not_found",
-    message: /agents has a CA certificate, but no root-client.pem/,
-  });
+  assert.throws(
+    () => readClientOptions(command),
+    errorWith({
+      code: "not_found",
+      details: { kind: "client_certificate" },
+      message: /agents has .* no root-client.pem/,
+    }),
+  );
 });
 
 Deno.test("useLocalAgent() keeps the default address if something listens on it", async () => {
@@ -144,7 +149,7 @@ Deno.test("useLocalAgent() fails unless all local agents are known to be of one 
     machine.registerAgent("log2", machine.listen("127.0.0.3"), second);
     await assert.rejects(
       machine.resolveOptions(),
-      /2 agents are running on this machine: use .* to choose one/,
+      /2 agents .* --addr /,
     );
   }
 });
@@ -207,8 +212,12 @@ Deno.test("readClientOptions() reports a config directory that has no client cer
     defineCommand("ask", { summary: "", examples: [] }),
   );
   command.setOptionValueWithSource("tlsCertFile", path, "default");
-  assert.throws(() => readClientOptions(command), {
-    code: "not_found",
-    message: /has a CA certificate, but no root-client.pem/,
-  });
+  assert.throws(
+    () => readClientOptions(command),
+    errorWith({
+      code: "not_found",
+      details: { kind: "client_certificate", path },
+      message: /CA certificate, but no root-client.pem/,
+    }),
+  );
 });

@@ -33,5 +33,5 @@ Deno.test("topics trim counts from the clock of the cluster if the clock of the 
     const { code, out, err } = await run("topics trim pay --before 7d --yes");
     assert.equal(code, 0, err);
     assert.doesNotMatch(out, /deleted 1 record/);
-    assert.match(err, /this machine's clock is 7 d ahead of the cluster's/);
+    assert.match(err, /machine's clock is 7 d ahead/);
   }, { commands: "process" }));

@@ -4,6 +4,9 @@ import { findProblems } from "../../../cli/console/ui/queue_problems.ts";
 import { findQueueProblems } from "../../../cli/shared/queue_findings.ts";
 import { formatQueueTable } from "../../../cli/shared/queue_table.ts";
 import { HOUR_MS } from "../../../core/timing/time.ts";
+import { openTranscript } from "../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const COUNTS = { open: 6, running: 0, delayed: 0, failed: 0, dead: 0 };
 const QUEUE = {
@@ -14,13 +17,12 @@ const QUEUE = {
   isDelayedPartial: true,
   oldest: { offset: 7, attempts: 0, ageMs: HOUR_MS, mayBeDelayed: true },
 };
-const BACKLOG =
-  "has jobs that may be delayed or overdue: the first was appended at least 60 min ago";
 
 Deno.test("findQueueProblems() reports a backlog without naming a job that may be delayed", () => {
-  assert.deepEqual(findQueueProblems(QUEUE).map(({ problem }) => problem), [
-    `${BACKLOG}, and no worker is connected`,
-  ]);
+  assertText(
+    "a backlog without a worker",
+    findQueueProblems(QUEUE).map(({ problem }) => problem),
+  );
 });
 
 Deno.test("formatQueueTable() does not name a job that may be delayed", () => {
@@ -37,9 +39,8 @@ Deno.test("findProblems() does not link to a job that may be delayed", () => {
     oldestMs: `${HOUR_MS}`,
     mayOldestBeDelayed: true,
   });
-  assert.deepEqual(problems.map(({ text, target }) => [text, target]), [
-    [BACKLOG, "open"],
-  ]);
+  assert.deepEqual(problems.map(({ target }) => target), ["open"]);
+  assertText("a backlog in the console", problems[0].text);
 });
 
 Deno.test("formatQueueTable() shows an age only if it is exact or a labeled bound", () => {

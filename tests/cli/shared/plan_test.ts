@@ -6,6 +6,9 @@ import { addPlanOptions, confirmPlan } from "../../../cli/shared/plan.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { Plan } from "../../../net/client/mod.ts";
 import { MAIL, produce, withJobsLog } from "../../support/queue_fixture.ts";
+import { openTranscript } from "../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const EMPTY_PLAN: Plan = {
   change: "delete log payments",
@@ -61,10 +64,7 @@ async function runPrompt(
 }
 
 Deno.test("confirmPlan() shows the plan, and cancels unless the user confirms", async () => {
-  assert.equal(
-    await runPrompt({}),
-    "in the cluster at 127.0.0.1:8400:\nwould delete log payments\nwould delete 3,000,000 records, about 1.2 GB\nDelete log payments? [y/N] ",
-  );
+  assertText("the question before a deletion", await runPrompt({}));
   for (const reply of ["", "n", "nyes", "end of input"]) {
     assert.equal(await runPrompt({ reply }), "not_confirmed", reply);
   }

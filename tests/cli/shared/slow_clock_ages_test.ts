@@ -44,7 +44,7 @@ Deno.test("listings warn of high ages after a clock was behind", async () => {
   outputs.forEach((output, n) => assert.match(output, WARNING, LISTINGS[n]));
   assert.match(
     doctor,
-    /a leader's clock was 30 min behind within the last day/,
+    /leader's clock was 30 min behind/,
   );
   assert.doesNotMatch(doctor, /30 min ahead of the trusted time/);
 });

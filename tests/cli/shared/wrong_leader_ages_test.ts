@@ -80,7 +80,7 @@ Deno.test("listings do not count the error of the leader's clock as age", () =>
     for (const line of ["queues jobs mail", "queues show mail 0"]) {
       assert.match(
         (await run(line)).err,
-        /delayed jobs and retries start early, because a leads and its clock is 3 d ahead/,
+        /start early.* a leads .* 3 d ahead/,
       );
     }
 

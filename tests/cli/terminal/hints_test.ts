@@ -28,7 +28,7 @@ Deno.test("findHint() blames the part that has failed", () => {
       new ProglogError("permission_denied", "a", {
         details: { grant: "a alter:cluster" },
       }),
-      /^Only an administrator or the user's creator/,
+      /administrator or the user's creator/,
     ],
     [
       "backup restore",

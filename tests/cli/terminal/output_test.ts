@@ -7,27 +7,27 @@ import { leaderRequestError, toCallerError } from "../../../core/outcomes.ts";
 import { findReachableNode } from "../../../cli/shared/cluster_snapshot.ts";
 import { describeFailure, toSafeJson } from "../../../cli/terminal/output.ts";
 import { proglog } from "../support/proglog.ts";
+import { openTranscript } from "../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 Deno.test("describeFailure() returns the error and a hint on one line", () => {
-  const rows: [string, ProglogError, RegExp][] = [
+  const rows: [string, ProglogError][] = [
     [
       "no agent",
       new ProglogError("unavailable", "Cannot connect to 127.0.0.1:8400"),
-      /^proglog: Cannot connect to 127\.0\.0\.1:8400\. Start an agent with `proglog agent`/,
     ],
     [
       "no certificate",
       new ProglogError("not_found", "There is no certificate file x", {
         details: { kind: "certificate" },
       }),
-      /^proglog: There is no certificate file x\. Create certificates with `proglog certs init`/,
     ],
     [
       "an agent that cannot listen",
       new ProglogError("unavailable", "Cannot listen on 127.0.0.1:8400: x", {
         details: { kind: "listen" },
       }),
-      /^proglog: Cannot listen on 127\.0\.0\.1:8400: x\. Stop the process that uses it/,
     ],
     [
       "denied",
@@ -35,40 +35,38 @@ Deno.test("describeFailure() returns the error and a hint on one line", () => {
         "permission_denied",
         "nobody not permitted to produce to default",
       ),
-      /^proglog: nobody not permitted to produce to default\. Ask an administrator for the permission/,
     ],
   ];
-  for (const [name, error, text] of rows) {
+  for (const [name, error] of rows) {
     const failure = describeFailure(error);
-    assert.match(failure.text, text, name);
+    assertText(`client: ${name}`, failure.text);
     assert.equal(failure.exitCode, 1, name);
     assert.ok(!failure.text.includes("\n"), name);
   }
 });
 
 Deno.test("describeFailure() does not tell a failing agent to start an agent", () => {
-  const rows: [string, ProglogError, RegExp][] = [
+  const rows: [string, ProglogError][] = [
     [
       "no seed responded",
       new ProglogError("unavailable", "x", { details: { kind: "join" } }),
-      /Check that --join lists gossip addresses/,
     ],
-    ["anything else", new ProglogError("unavailable", "x"), /Check addresses/],
+    ["anything else", new ProglogError("unavailable", "x")],
     [
       "the state is missing",
       new ProglogError("corrupt", "x", { details: { kind: "state_missing" } }),
-      /Put the file back, or move the directory away/,
     ],
     [
       "a config file that is a directory",
       new ProglogError("permission_denied", "x", {
         details: { kind: "config" },
       }),
-      /Correct the file, or select another with --config-file/,
     ],
   ];
-  for (const [name, error, text] of rows) {
-    assert.match(describeFailure(error, "agent").text, text, name);
+  for (const [name, error] of rows) {
+    const { text } = describeFailure(error, "agent");
+    assert.doesNotMatch(text, /`proglog agent`/, name);
+    assertText(`agent: ${name}`, text);
   }
 });
 
@@ -131,9 +129,9 @@ Deno.test("describeFailure() does not present a failed transfer as a lost connec
   });
   const forwarded = toCallerError(leaderRequestError(error), "no");
   for (const failure of [error, forwarded]) {
-    assert.equal(
+    assertText(
+      "a failed transfer",
       describeFailure(failure, "cluster transfer-leader").text,
-      `proglog: ${message}. \`proglog status\` shows the leader and the state of each node`,
     );
   }
 });
@@ -143,9 +141,9 @@ Deno.test("describeFailure() does not advise --addr for a named node that is unr
   assert.throws(
     () => findReachableNode({ nodes } as never, "log2"),
     (error) => {
-      assert.equal(
+      assertText(
+        "an unreachable node",
         describeFailure(error, "cluster drain").text,
-        "proglog: The node log2 is unreachable at log2:8400. Run `proglog doctor` for its state and the remedy",
       );
       return true;
     },
@@ -164,9 +162,7 @@ Deno.test("status and doctor name all addresses if no node responds", async () =
     assert.equal(code, 1);
     assert.ok(
       (out + err).includes(
-        `The cluster is down or unreachable: no node responds at ${
-          addrs.join(", ")
-        }`,
+        `no node responds at ${addrs.join(", ")}`,
       ),
       out + err,
     );

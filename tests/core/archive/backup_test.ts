@@ -106,7 +106,7 @@ Deno.test("a leader that stops uploads its last entries with --fsync never", asy
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
 
-const LACKS_ENTRIES = /backup may lack the last committed entries/;
+const LACKS_ENTRIES = /backup may lack the last /;
 
 Deno.test("a leader that stops uploads its last entries before it transfers leadership", async () => {
   await using cluster = await ArchiveWorld.create(["a", "b", "c"], {

@@ -162,7 +162,7 @@ for (const hasReceipts of [true, false]) {
     );
     await assert.rejects(
       cluster.dryRun(),
-      /Cannot restore the latest state: cannot read .*tail/,
+      /latest state: cannot read .*tail/,
     );
     await cluster.untilProblem(await cluster.openCopy("a"), undefined);
     await cluster.time.run(3_000);

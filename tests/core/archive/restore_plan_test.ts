@@ -4,6 +4,7 @@ import { Catalog } from "../../../core/archive/catalog.ts";
 import { notRestorableError } from "../../../core/archive/restore_errors.ts";
 import { planRestore, RestoreCut } from "../../../core/archive/restore_plan.ts";
 import { CLOCK_SKEW_MAX_MS as SKEW_MS } from "../../../core/log/read/time_search.ts";
+import { errorWith } from "../../support/errors.ts";
 import { point, tail } from "./listed_objects.ts";
 
 /** A time that is far from 0 and from the present. */
@@ -46,13 +47,22 @@ Deno.test("RestoreCut takes no time from an entry that has none", () => {
 
 Deno.test("RestoreCut refuses a time if a later entry is clearly earlier", () => {
   assert.equal(cut(atTime(T), [T, T + 1, T - SKEW_MS + 1]).lastIndex, 1);
-  assert.throws(() => cut(atTime(T), [T, T + 1, T - SKEW_MS]), {
-    code: "conflict",
-    message: /may end at entry 1 or as late as entry 3$/,
-  });
-  assert.throws(() => cut(atTime(T), [T, T + 1, T - SKEW_MS, T, T + 1]), {
-    message: /may end at entry 1 or as late as entry 4$/,
-  });
+  assert.throws(
+    () => cut(atTime(T), [T, T + 1, T - SKEW_MS]),
+    errorWith({
+      code: "conflict",
+      details: { kind: "restore_ambiguous" },
+      message: /entry 1 .* entry 3$/,
+    }),
+  );
+  assert.throws(
+    () => cut(atTime(T), [T, T + 1, T - SKEW_MS, T, T + 1]),
+    errorWith({
+      code: "conflict",
+      details: { kind: "restore_ambiguous" },
+      message: /entry 1 .* entry 4$/,
+    }),
+  );
 });
 
 Deno.test("RestoreCut refuses a time that ends among entries from a wrong clock", () => {
@@ -107,14 +117,14 @@ const REFUSALS = [
     new Catalog([], []),
     LATEST,
     "not_found",
-    /has no restore point; nothing can be restored$/,
+    /no restore point; nothing/,
   ],
   [
     "a point without its entries",
     new Catalog([point(0, { validIndex: 2 })], [tail(1, 1)]),
     LATEST,
     "not_found",
-    /lacks the entries of its restore points; nothing/,
+    /lacks the entries .*; nothing/,
   ],
   [
     "a lost last entry",

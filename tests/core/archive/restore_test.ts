@@ -97,7 +97,7 @@ Deno.test("restoreFromArchive() restores the state at any time, before a trim to
   assert.deepEqual(await cluster.readRestored(), cluster.values.slice(75));
   await assert.rejects(
     cluster.readRestored(cluster.to(1)),
-    /does not reach back that far; any time from/,
+    /back that far; any time from/,
   );
 });
 

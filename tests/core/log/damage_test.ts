@@ -9,6 +9,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, logIndex, offset } from "../../../core/ids.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment/segment_header.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
+import { errorWith } from "../../support/errors.ts";
 import {
   appendEntries,
   appendNumberedEntries,
@@ -290,10 +291,14 @@ Deno.test("Log.open() rejects a truncated sealed segment", async () => {
 Deno.test("Log.open() rejects an unknown file and names it", async () => {
   const { disk } = await smallLog("closed");
   disk.put(`${DIRECTORY}/0.store`, new Uint8Array(8));
-  await assert.rejects(openLog(disk), {
-    code: "invalid_argument",
-    message: `Cannot open the log in ${DIRECTORY}: unexpected file 0.store`,
-  });
+  await assert.rejects(
+    openLog(disk),
+    errorWith({
+      code: "invalid_argument",
+      details: { kind: "foreign_file", file: `${DIRECTORY}/0.store` },
+      message: /0\.store/,
+    }),
+  );
 });
 
 Deno.test("Log.open() ignores and preserves system and editor files", async () => {

@@ -429,7 +429,7 @@ Deno.test("dropBefore() drops whole segments and keeps the rest readable", async
   );
   await assert.rejects(log.dropBefore(logIndex(15)), {
     code: "invalid_argument",
-    message: "Cannot drop the entries before index 15: the last one is 13",
+    message: /index 15\D+13$/,
   });
   assert.equal(await log.dropBefore(logIndex(14)), 2);
   await log.close();

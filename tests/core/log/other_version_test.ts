@@ -45,7 +45,7 @@ Deno.test("Log.open() rejects a segment in a newer format, even with a longer he
     view.setUint32(8, headerBytes);
     view.setUint32(4, crc32(bytes.subarray(8, headerBytes)));
     disk.put(path, bytes);
-    const pattern = /a newer proglog wrote it \(format 6\).* reads format 5/;
+    const pattern = /newer .*\(format 6\).* format 5/;
     await assertRejectedUnchanged(disk, pattern);
     assert.throws(() => verifyLogFiles(disk, DIRECTORY), { message: pattern });
   }

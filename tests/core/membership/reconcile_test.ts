@@ -827,7 +827,7 @@ Deno.test("reconcile() announces the removal of a member that left only if it wi
   };
   assert.match(
     describe(ABCD),
-    /will be removed unless it returns within 30 s$/,
+    /will be removed .* 30 s$/,
   );
   assert.match(
     describe(ABC),

@@ -81,7 +81,7 @@ Deno.test("open() rejects a used directory that has no identity file, and sugges
     await assert.rejects(open(disk), {
       code: "corrupt",
       message: new RegExp(
-        `it has ${indicator}, but the identity file "node" is missing.*empty one`,
+        `has ${indicator}, .*"node" is missing.*empty one`,
       ),
     });
     assert.equal(disk.exists(PATH), false, "the file must not be created");

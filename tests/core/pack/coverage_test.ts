@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { checkCoverage } from "../../../core/pack/coverage.ts";
 import { NO_PAUSE, type Run } from "../../../core/pack/run.ts";
 import { salvagePacks } from "../../../core/pack/salvage.ts";
+import { errorWith } from "../../support/errors.ts";
 import { createRun, PackFixture } from "./support/pack_fixture.ts";
 
 const RUNS = [
@@ -93,19 +94,28 @@ Deno.test("checkCoverage() rejects a manifest that drops the range of a damaged 
   for (const name of fixture.manifest.packs.keys()) {
     fixture.objects.delete(name);
   }
-  await assert.rejects(check(fixture, next, []), {
-    code: "corrupt",
-    message: /lack or alter records of log 1 from offset 0 to 3$/,
-  });
+  await assert.rejects(
+    check(fixture, next, []),
+    errorWith({
+      code: "corrupt",
+      details: { kind: "manifest_incomplete" },
+      message: /log 1 from offset 0 to 3$/,
+    }),
+  );
 });
 
 Deno.test("checkCoverage() rejects a manifest that drops the end of a compacted log", async () => {
   const fixture = new PackFixture();
   fixture.starts.mayHaveGaps = () => true;
   const next = await fixture.buildFromRuns(RUNS.slice(0, -1));
-  await assert.rejects(check(fixture, next, RUNS), {
-    message: /lack or alter records of log 1 from offset 0 to 3$/,
-  });
+  await assert.rejects(
+    check(fixture, next, RUNS),
+    errorWith({
+      code: "corrupt",
+      details: { kind: "manifest_incomplete" },
+      message: /log 1 from offset 0 to 3$/,
+    }),
+  );
 });
 
 Deno.test("checkCoverage() rejects a manifest that lists readable records as lost", async () => {

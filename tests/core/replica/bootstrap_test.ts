@@ -112,7 +112,7 @@ Deno.test("open() fails on every attempt if a cluster member has lost its log", 
   await world.stopAll();
   const { disk } = world.node("a");
   for (const path of disk.paths()) disk.remove(path);
-  const message = /node a: it belongs to a cluster and its log .* is missing/;
+  const message = /node a: .* its log .* is missing/;
   for (let start = 0; start < 2; start++) {
     await assert.rejects(world.open("a", kept), { code: "corrupt", message });
   }

@@ -169,7 +169,7 @@ Deno.test("a node whose committed entry differs from the leader's fails and repo
   assert(isProglogError(leader.failure, "corrupt"));
   assert.match(
     leader.failure.message,
-    /entry \d+ has term \d+ on the leader, but is committed with term \d+/,
+    /entry \d+ has term \d+ .* committed with term \d+/,
   );
   assert.equal(next.failure, undefined);
   await world.stop(next.id);

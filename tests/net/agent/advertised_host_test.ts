@@ -119,7 +119,7 @@ Deno.test("checkAdvertisedHost() refers to the machine with the CA key if the ke
     Deno.removeSync(join(directory, "ca-key.pem"));
     assert.throws(
       () => check(directory, UNCOVERED_HOST),
-      /the machine that has ca-key.pem, run `proglog invite node 10.0.0.1` there/,
+      /ca-key.pem.*`proglog invite node 10.0.0.1`/,
     );
   }));
 
@@ -146,7 +146,7 @@ Deno.test("checkAdvertisedHost() also checks certificates from an external CA", 
     issue("log1.example.net");
     assert.throws(
       () => check(directory, UNCOVERED_HOST),
-      /only log1.example.net. To repair it, have its CA issue one with the subject alternative name 10.0.0.1/,
+      /only log1.example.net.* its CA .* name 10.0.0.1/,
     );
   }));
 

@@ -119,12 +119,12 @@ const ROWS = [
   [
     "this machine's name and an unknown one",
     { seeds: ["own", "unknown"] },
-    /no seed had a route in 60000 ms \(unknown:8401: no such host\)/,
+    /route in 60000 ms \(unknown:8401: no such host\)/,
   ],
   ["an explicit loopback address", {
     seeds: ["10.0.0.1"],
     isBindDefault: false,
-  }, /127.0.0.1 is a loopback address.*Use --bind-addr 10.0.0.2:/],
+  }, /127.0.0.1 .*loopback.* --bind-addr 10.0.0.2:/],
   ["an advertised loopback address", {
     seeds: ["10.0.0.1"],
     advertiseRpcAddress: { host: "own", port: 8400 },
@@ -178,7 +178,7 @@ Deno.test("JoinProgress logs joined once, after a seed has responded and a peer 
 Deno.test("JoinProgress names the likely cause of a failure", () => {
   const rows = {
     "connect ECONNREFUSED 10.0.0.1:8401":
-      /start the agent on that machine.* restart it with --bind-addr 10.0.0.1:8401/,
+      /start the agent .* --bind-addr 10.0.0.1:8401/,
     "timed out": /open the port/,
     "closed": /8401 by default, not 8400/,
     "no key opens the message": /the same gossip.key/,

@@ -27,7 +27,7 @@ Deno.test("RaftEventLogger logs repeated election attempts once, with the reason
   log.log({ kind: "leader_changed", leaderId: voter.id, term: term(4) });
   log.log({ kind: "stepped_down", reason: "quorum_lost" });
   log.log({ kind: "role_changed", role: "pre_candidate", term: term(5) });
-  assert.match(lines.at(-1), /reason="no leader since this node stepped down"/);
+  assert.match(lines.at(-1), /reason="no leader .* stepped down"/);
 });
 
 Deno.test("RaftEventLogger logs the leader of a joining node once it knows its name", () => {

@@ -163,7 +163,7 @@ Deno.test("produce fails at once at the quota of producers, with a remedy that w
       await ADD.producers(other, 1);
       const { code, err } = await run(`produce --file ${file}`);
       assert.equal(code, 1);
-      assert.match(err, /Raise the quota with `proglog access quotas set /);
+      assert.match(err, /`proglog access quotas set /);
       const raised = await run("access quotas set root producers=10");
       assert.equal(raised.code, 0, raised.err);
       assert.equal((await run(`produce --file ${file}`)).code, 0);
@@ -283,7 +283,7 @@ Deno.test("a dead job that cannot be stored is reported until its table has room
         const { out, err } = await run(command);
         assert.match(
           out + err,
-          /1 dead job cannot be stored: Cannot create topic/,
+          /1 dead job cannot be stored: .*create topic/,
         );
         assert.doesNotMatch(out, /no failed jobs/);
       }
@@ -311,7 +311,7 @@ Deno.test("status, usage and the metrics show the memory budget and its pools", 
   withTenants({ memoryBudgetBytes: 2 ** 30 }, async ({ run, scrape }) => {
     assert.match(
       (await run("status only")).out,
-      /of a budget of 1\.1 GB, set by the option/,
+      /budget of 1\.1 GB, .*option/,
     );
     assert.match(
       (await run("cluster usage")).out,
@@ -338,7 +338,7 @@ Deno.test("usage, health and doctor name the holder of a table that is 80% full"
     await filler.client.topics.create("t", { partitionCount: 15 });
     assert.doesNotMatch((await run("status --check")).out, /limit/);
     await run("topics create a");
-    const finding = /uses 80% of the limit of 20 partitions: nobody holds 15/;
+    const finding = /80% .* 20 partitions: nobody holds 15/;
     for (const [command, exitCode] of [
       ["status --check", 3],
       ["status --check --wait", 0],

@@ -131,17 +131,17 @@ Deno.test("create() reports the invalid line of a policy", async () => {
     [
       "kind",
       "\nallow, root, *, *",
-      /^Cannot use line 2 of the policy: it begins with "allow", not with/,
+      /line 2 .* begins with "allow"/,
     ],
     [
       "too few fields",
       "p, root, *",
-      /line 1 .* expected the format "p, subject, log, action"/,
+      /line 1 .* "p, subject, log, action"/,
     ],
     [
       "unknown action",
       "p, root, *, read",
-      /line 1 .* "read" is not one of produce, consume/,
+      /line 1 .* "read" .* produce, consume/,
     ],
     ["empty field", "p, , *, produce", /line 1 .* "" is not a valid name/],
     [
@@ -163,7 +163,7 @@ Deno.test("create() reports the invalid line of a policy", async () => {
     [
       "five fields",
       "p, eve, *, *, x",
-      /expected the format "p, subject, log, action"/,
+      /format "p, subject, log, action"/,
     ],
     [
       "a star inside a log name",

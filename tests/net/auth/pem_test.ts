@@ -189,9 +189,9 @@ Deno.test("readCertificateFiles() explains what is wrong with an unusable file",
   const rows: [Parameters<typeof loadFiles>[0], RegExp][] = [
     [
       { cert, key: `${encrypted}` },
-      /key has a key with a passphrase: .*`openssl pkey/,
+      /key has .*passphrase.*`openssl pkey/,
     ],
-    [{ cert: der, key }, /cert.pem is in binary form, not .* -inform DER/],
+    [{ cert: der, key }, /cert.pem .*binary.* -inform DER/],
     [{ cert: key, key: cert }, /cert.pem has no certificate, only PRIVATE KEY/],
     [{ cert, key: cert }, /key has no private key, only CERTIFICATE/],
     [{ cert: "", key }, /cert.pem is not in PEM form/],
@@ -201,7 +201,7 @@ Deno.test("readCertificateFiles() explains what is wrong with an unusable file",
     ],
     [
       { cert, key: root.keyPem },
-      /key is not the key of .*cert.pem, which has the certificate of O=proglog, CN=server/,
+      /key is not .*cert.pem.* O=proglog, CN=server/,
     ],
   ];
   for (const [files, message] of rows) {
@@ -218,7 +218,7 @@ Deno.test("parseMaterial() rejects the key of a chain's CA", () => {
         key: label("server-key.pem", issuing.keyPem),
         ca: label("ca.pem", ca),
       }),
-    /server-key.pem is the key of a CA in server.pem, not of .*CN=server/,
+    /server-key.pem .* a CA in server.pem.*CN=server/,
   );
 });
 

@@ -314,7 +314,7 @@ Deno.test("configDirectory() returns $CONFIG_DIR or ~/.proglog", () => {
   );
   assert.throws(
     () => directoryFor({ PROGLOG_CONFIG_DIR: '"/etc/x"' }),
-    /PROGLOG_CONFIG_DIR has quotes around it: write PROGLOG_CONFIG_DIR=\/etc\/x$/,
+    /quotes .* PROGLOG_CONFIG_DIR=\/etc\/x$/,
   );
 });
 

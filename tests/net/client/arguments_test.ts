@@ -10,158 +10,166 @@ import {
   RecordBuilder,
 } from "../../../net/client/mod.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
+import { openTranscript } from "../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 type Row = [
   name: string,
   call: (client: ProglogClient, untyped: (value: unknown) => never) => unknown,
-  message: string | RegExp,
+  argument: string,
 ];
 
 const ROWS: readonly Row[] = [
   [
     "a log name instead of settings",
     (client, untyped) => client.produce("x", untyped("mail")),
-    "Invalid settings: expected an object with log, topic, expectNextOffset, offsetDeltas, key, headers, delayMs, idempotencyKey, idempotencyTtlMs, got a string",
+    "settings",
   ],
   [
     "a negative expected offset",
     (client) => client.produce("x", { expectNextOffset: -1 }),
-    /^Invalid expectNextOffset: .*, got -1$/,
+    "expectNextOffset",
   ],
   [
     "records that are not encoded",
     (client, untyped) => client.produce(untyped({ records: ["x"], count: 1 })),
-    /^Invalid records: expected the result of RecordBuilder.*, got an array$/,
+    "records",
   ],
   [
     "a number as a record",
     (client, untyped) => client.producer().send(untyped(5)),
-    "Invalid value: expected a string or bytes, got a number",
+    "value",
   ],
   [
     "an identity without an epoch",
     (client, untyped) => client.producer({ identity: untyped({ id: 1n }) }),
-    /^Invalid epoch: .*, got undefined$/,
+    "epoch",
   ],
   [
     "a producer ID that is not a bigint",
     (client, untyped) =>
       client.producer({ identity: untyped({ id: 1, epoch: 1 }) }),
-    /^Invalid id: expected a bigint.*, got a number$/,
+    "id",
   ],
   [
     "an unknown start",
     (client, untyped) => client.consume({ start: untyped("beginning") }).next(),
-    /^Invalid start: expected "offset" or "earliest".*, got "beginning"$/,
+    "start",
   ],
   [
     "a fractional offset",
     (client) => client.records({ offset: 0.5 }).next(),
-    /^Invalid offset: .*, got 0\.5$/,
+    "offset",
   ],
   [
     "a cursor without a name",
     (client, untyped) => client.subscribe(untyped({})),
-    "Invalid cursor: expected a string, got undefined",
+    "cursor",
   ],
   [
     "NaN as an acknowledged offset",
     (client) => client.subscribe({ cursor: "c" }).ack(NaN),
-    /^Invalid nextOffset: .*, got NaN$/,
+    "nextOffset",
   ],
   [
     "trim without a log",
     (client, untyped) => client.trim(untyped({ before: 5 })),
-    "Invalid log: expected a string, got undefined",
+    "log",
   ],
   [
     "trim before an invalid date",
     (client) => client.trim({ log: "a", before: new Date("yesterday") }),
-    "Invalid before: expected an offset or a Date since 1970, got Invalid Date",
+    "before",
   ],
   [
     "an object as the mode",
     (client, untyped) => client.logs.delete("a", untyped({ dryRun: true })),
-    'Invalid mode: expected "do", "dry_run", or the result of a dry run, which has a `scope`, got an object',
+    "mode",
   ],
   [
     "a log without a name",
     (client, untyped) => client.logs.create(untyped(undefined)),
-    "Invalid name: expected a string, got undefined",
+    "name",
   ],
   [
     "a string as a retention limit",
     (client, untyped) => client.logs.alter("a", { retentionMs: untyped("7d") }),
-    /^Invalid retentionMs: expected a number.*, got a string$/,
+    "retentionMs",
   ],
   [
     "a label that is a number",
     (client, untyped) => client.logs.create("a", { labels: { a: untyped(1) } }),
-    "Invalid labels.a: expected a string, got a number",
+    "labels.a",
   ],
   [
     "a prefix instead of options",
     (client, untyped) => client.logs.list(untyped("orders/")).next(),
-    "Invalid options: expected an object with prefix, got a string",
+    "options",
   ],
   [
     "a cursor name instead of options",
     (client, untyped) => client.cursors.get(untyped("billing")),
-    /^Invalid options: expected an object with log, topic, cursor.*, got a string$/,
+    "options",
   ],
   [
     "a commit without an offset",
     (client, untyped) => client.cursors.commit(untyped({ cursor: "c" })),
-    /^Invalid nextOffset: .*, got undefined$/,
+    "nextOffset",
   ],
   [
     "a node name instead of options",
     (client, untyped) => client.removeNode(untyped("node-1")),
-    /^Invalid removal: .*, got a string$/,
+    "removal",
   ],
   [
     "a level that is a number",
     (client, untyped) => client.setLogLevel(untyped(3)),
-    "Invalid level: expected a string, got a number",
+    "level",
   ],
   [
     "one address instead of an array",
     (_, untyped) => createClient({ addrs: untyped("127.0.0.1:1") }),
-    "Invalid addrs: expected an array, got a string",
+    "addrs",
   ],
   [
     "no address",
     () => createClient({ addrs: [] }),
-    /^Invalid addrs: expected a list of node addresses.*, got an empty array$/,
+    "addrs",
   ],
   [
     "a string as a timeout",
     (_, untyped) => createClient({ addrs: ["a:1"], timeoutMs: untyped("5s") }),
-    /^Invalid timeoutMs: expected a number of milliseconds.*, got a string$/,
+    "timeoutMs",
   ],
   [
     "a key without a certificate",
     (_, untyped) =>
       createClient({ addrs: ["a:1"], tls: untyped({ ca: "x", key: "x" }) }),
-    /^Invalid cert: .*, got undefined$/,
+    "cert",
   ],
   [
     "a batch instead of its records",
     (_, untyped) => decodeRecords(untyped({ records: new Uint8Array(0) })),
-    /^Invalid records: expected the records of a batch.*, got an object$/,
+    "records",
   ],
   [
     "a range beyond the end of the buffer",
     () => new RecordBuilder().addValue(new Uint8Array(2), { start: 1, end: 3 }),
-    /^Invalid range: expected a range within.*, got 1 to 3$/,
+    "range",
   ],
 ];
 
 Deno.test("the client rejects an invalid argument by name, without connecting", async () => {
   await using client = createClient({ addrs: ["127.0.0.1:1"], timeoutMs: 50 });
-  for (const [name, call, message] of ROWS) {
+  for (const [name, call, argument] of ROWS) {
     const run = async () => await call(client, (value) => value as never);
-    await assert.rejects(run, { code: "invalid_argument", message }, name);
+    await assert.rejects(run, ({ code, message }) => {
+      assert.equal(code, "invalid_argument", name);
+      assert.ok(message.startsWith(`Invalid ${argument}: `), message);
+      assertText(name, message);
+      return true;
+    }, name);
   }
 });
 

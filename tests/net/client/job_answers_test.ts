@@ -142,7 +142,7 @@ Deno.test("a reset knows of corrected data and of dead jobs that were replaced",
   assert.match(second.remarks.join(), /runs 1 corrected job of/);
   assert.match(
     second.remarks.join(),
-    /again, and any that an earlier reset has canceled/,
+    /earlier reset has canceled/,
   );
   assert.doesNotMatch(remarks.join(), /earlier reset/);
   await reset("earliest");

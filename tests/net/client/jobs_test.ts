@@ -26,6 +26,7 @@ import {
   withJobsLog,
 } from "../../support/queue_fixture.ts";
 import { makeTestCertificates } from "../../support/test_certificates.ts";
+import { errorWith } from "../../support/errors.ts";
 
 const listOffsets = (client, state?: string) =>
   Array.fromAsync(
@@ -60,10 +61,14 @@ Deno.test("job() and jobs() report each state with its details", () =>
     assert.deepEqual(await listOffsets(client), [2, 3, 4, 5]);
     const letter = { ...MAIL, offset: 0, isLetter: true };
     assert.equal((await client.queues.job(letter)).offset, 1);
-    await assert.rejects(client.queues.job({ ...MAIL, offset: 6 }), {
-      code: "not_found",
-      message: 'Cannot find job 6: the next offset of topic "jobs" is 6',
-    });
+    await assert.rejects(
+      client.queues.job({ ...MAIL, offset: 6 }),
+      errorWith({
+        code: "not_found",
+        details: { offset: "6" },
+        message: /job 6: .*next offset .*"jobs" is 6$/,
+      }),
+    );
   }));
 
 Deno.test("job() reports a job as blocked while an earlier job with the same key is open", () =>

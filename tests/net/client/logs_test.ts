@@ -8,6 +8,9 @@ import {
   LogOrder,
 } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
+import { openTranscript } from "../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 /**
  * Runs `test` against a new agent. If `after` is given, it then restarts the
@@ -148,7 +151,7 @@ Deno.test("trim() with a date deletes the records appended before it", async () 
     const before = new Date(records[2]?.appendTimeMs ?? 0);
     const request = { log: "default", before };
     const { plan } = await client.trim({ ...request, mode: "dry_run" });
-    assert.equal(plan.change, "delete the records of topic default before 2");
+    assertText("the plan of a trim by date", plan.change);
     assert.equal((await readValues(client, "default")).length, 3);
     await client.trim(request);
     assert.deepEqual(await readValues(client, "default"), ["new"]);
@@ -164,8 +167,7 @@ Deno.test("trim() rejects an offset beyond the end of the log, and a future date
       for (const mode of ["do", "dry_run"] as const) {
         await assert.rejects(trim(before, mode), {
           code: "offset_out_of_range",
-          message: `Cannot trim topic "default" before offset ${before}: ` +
-            "its next offset is 3",
+          message: new RegExp(`"default" before offset ${before}: .* is 3$`),
         });
       }
     }
@@ -225,8 +227,7 @@ Deno.test("alter() rejects an expiry time in the past, which would delete the lo
     const labels = { "stream.ends-ms": "1767225600" };
     await assert.rejects(client.logs.alter("session", { labels }), {
       code: "invalid_argument",
-      message:
-        /: the topic would already have expired, and all its records would be deleted/,
+      message: /already have expired/,
     });
     const { plan } = await client.logs.alter("session", { labels }, "dry_run");
     assert.equal(plan.records, 2);

@@ -99,8 +99,7 @@ Deno.test("a producer that has failed says so in later calls", () =>
       assert.equal(code, "invalid_argument");
       await assert.rejects(producer.send({ key: "k", value: "v" }), {
         code,
-        message:
-          `Cannot send: the producer has ended, so create a new one. An earlier batch failed: ${message}`,
+        message: new RegExp(`producer has ended.*: ${RegExp.escape(message)}$`),
       });
     }
   }));

@@ -9,6 +9,7 @@ import { RecordBuilder } from "../../../net/client/records.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { errorWith } from "../../support/errors.ts";
 
 const ABC = ["a", "b", "c"];
 
@@ -355,7 +356,7 @@ Deno.test("consume() fails if the cluster has lost records that it has read", as
     };
     await assert.rejects(consume(client, { start: "earliest" }), {
       code: "offset_out_of_range",
-      message: /the cluster has lost records that were already read/,
+      message: /cluster has lost records/,
     });
   });
 });
@@ -749,10 +750,13 @@ Deno.test("a call fails with wrong_cluster if only another cluster responds", as
   const options = { seeds: ["c"], clusterId: "red" };
   await withCluster(async (cluster, client) => {
     replaceC(cluster);
-    await assert.rejects(client.produce(record("x")), {
-      code: "wrong_cluster",
-      message: /cluster red here: this is a node of cluster blue/,
-    });
+    await assert.rejects(
+      client.produce(record("x")),
+      errorWith({
+        code: "wrong_cluster",
+        details: { named: "red", ours: "blue" },
+      }),
+    );
   }, options);
 });
 

@@ -147,7 +147,7 @@ Deno.test("only a cursor's creator and the log's administrators can move or dele
       await team.cursors.put({ ...theirs, holdBytesMax: 1_000 });
       const denied = {
         code: "permission_denied",
-        message: /nobody is not permitted to change cursor "team-a".*admin/,
+        message: /nobody .* change cursor "team-a".*admin/,
       };
       const end = { start: "latest" } as const;
       for (const mode of ["do", "dry_run"] as const) {

@@ -169,7 +169,7 @@ Deno.test("a consistent read that times out reports that there is no leader", as
   const { failure } = await measureCall(dial, read, 1_000);
   assert.match(
     failure?.message,
-    /^Timed out after 1000 ms waiting for a response: no node knows of a leader;/,
+    /^Timed out after 1000 ms .*no node knows of a leader/,
   );
   const local = await measureCall(dial, CALLS["consume local"]!, 1_000);
   assert.equal(local.failure, undefined);

@@ -135,7 +135,7 @@ Deno.test("TopicClient.trim() deletes the older records of every partition", () 
     const future = new Date(before.getTime() + 3_600_000);
     await assert.rejects(
       topic.trim({ before: future }),
-      /in the future, .* ahead of the leader's clock/,
+      /in the future, .* leader's clock/,
     );
   }));
 

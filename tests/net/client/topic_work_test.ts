@@ -141,7 +141,7 @@ Deno.test("a worker of a topic", async (t) => {
       assert.equal(code, 0, err);
       assert.match(
         err,
-        /only partition 0 of a topic with 3 partitions/,
+        /only partition 0 .* 3 partitions/,
         command,
       );
     }

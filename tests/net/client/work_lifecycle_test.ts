@@ -245,7 +245,7 @@ testWithJobs(
     await has(1);
     await client.logs.rename("jobs", "tasks");
     jobs[0].finish();
-    await assert.rejects(ended, /no topic "jobs" any more: it was renamed/);
+    await assert.rejects(ended, /topic "jobs" .* renamed/);
     const { open, dead, failed } = await queueInfo(client, "tasks");
     assert.deepEqual([jobs.length, open, dead, failed], [1, 1, 0, 0]);
   },

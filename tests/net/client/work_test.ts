@@ -7,6 +7,7 @@ import type {
   WorkOptions,
 } from "../../../net/client/mod.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
+import { errorWith } from "../../support/errors.ts";
 
 const LOG = "jobs";
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
@@ -233,7 +234,11 @@ Deno.test("queues.list() counts open and failed jobs, which retry() and discard(
     await queues.discard({ ...job, offset: 1 }, "not wanted");
     await assert.rejects(
       queues.retry({ ...job, offset: 2 }),
-      /Cannot change job 2: it is finished, or a worker has it/,
+      errorWith({
+        code: "conflict",
+        details: { offset: 2 },
+        message: /job 2: .*finished/,
+      }),
     );
     assert.deepEqual(await runUntil(client(), { count: 1 }), ["a 2"]);
     const letter = await firstLetter(client());

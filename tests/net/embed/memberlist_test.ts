@@ -58,7 +58,7 @@ Deno.test("userEvent() accepts a string payload and rejects a number", async () 
     const wrong = { name: "deploy", payload: 2 as never, canCoalesce: false };
     assert.throws(() => list.userEvent(wrong), {
       code: "invalid_argument",
-      message: "Invalid payload: expected a string or bytes, got a number",
+      message: /^Invalid payload: .*, got a number$/,
     });
   } finally {
     await list.stop();

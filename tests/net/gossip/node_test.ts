@@ -6,6 +6,7 @@ import { TIMINGS_LOCAL } from "../../../core/swim/swim_timings.ts";
 import { Keyring } from "../../../net/gossip/keyring.ts";
 import { freePort } from "../../support/free_port.ts";
 import { TestNode } from "../../support/gossip_env.ts";
+import { errorWith } from "../../support/errors.ts";
 
 const KEY = new Uint8Array(32).fill(7).toBase64();
 const timings = TIMINGS_LOCAL;
@@ -97,11 +98,14 @@ Deno.test("start() fails if the address is in use or cannot be advertised", asyn
   await a.node.start();
   try {
     const b = new TestNode({ name: "b", bindAddr: a.address });
-    await assert.rejects(b.node.start(), {
-      code: "unavailable",
-      message:
-        `Cannot listen for gossip on ${a.address}: another process uses the port`,
-    });
+    await assert.rejects(
+      b.node.start(),
+      errorWith({
+        code: "unavailable",
+        details: { kind: "listen" },
+        message: new RegExp(`gossip on ${a.address}: another process`),
+      }),
+    );
   } finally {
     await a.node.stop();
   }

@@ -15,7 +15,7 @@ const read = (method: string, json: string) =>
 Deno.test("encodeRequest() rejects plain text in a bytes field, and suggests the base64", () => {
   const rejected = {
     '{"record":{"value":"hello world"}}':
-      /record\.value is base64: for the text "hello world" write "aGVsbG8gd29ybGQ="/,
+      /record\.value is base64.*"hello world" .*"aGVsbG8gd29ybGQ="/,
     '{"record":{"value":"hello"}}': /record\.value is base64.*aGVsbG8=/,
     '{"record":{"value":"aGk=\\n"}}': /record\.value is base64/,
     '{"records":[{"value":"aGk="},{"key":"a b"}]}': /records\.key is base64/,

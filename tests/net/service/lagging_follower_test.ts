@@ -170,7 +170,7 @@ Deno.test("a linearizable read without a quorum names the unreachable voters, an
   });
   await assert.rejects(
     client.unary("/log.v1.Log/Consume", request),
-    /fresh: 1 of 3 voters can be reached and 2 are needed; unreachable: a, c; .*consistency "local"/,
+    new RegExp(`: ${b.missingVoters}; .*consistency "local"`),
   );
 });
 

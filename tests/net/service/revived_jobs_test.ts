@@ -1,6 +1,9 @@
 /** Tests what the plan of a reset says about canceled jobs. */
 import assert from "node:assert/strict";
+import { openTranscript } from "../../support/texts.ts";
 import { withClient } from "./atomic_writes/fixture.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const CURSOR = { log: "jobs", cursor: "workers" };
 
@@ -20,20 +23,19 @@ Deno.test("cursors.reset() counts the canceled and replaced jobs that run again"
     await queue.add("newer", { id: "b", replace: true });
     const other = client.queue("jobs", { queue: "audit" });
     await other.cancel("done");
-    const both = [
-      'this runs 2 canceled or replaced jobs of topic "jobs" again',
-    ];
-    assert.deepEqual(await reset({ start: "earliest" }), both);
-    assert.deepEqual(await reset({ start: "offset", offset: 2 }), [
-      'this runs 1 canceled or replaced job of topic "jobs" again',
-    ]);
+    assertText("two jobs that run again", await reset({ start: "earliest" }));
+    assertText(
+      "one job that runs again",
+      await reset({ start: "offset", offset: 2 }),
+    );
 
     // A job stays canceled through a reset that skips it, but not through one that runs it.
     assert.deepEqual(await reset({ start: "latest" }, "do"), []);
     await queue.get("a");
-    assert.deepEqual(await reset({ start: "earliest" }, "do"), [
-      `${both[0]}, and any that an earlier reset has canceled`,
-    ]);
+    assertText(
+      "jobs that run again after an earlier reset",
+      await reset({ start: "earliest" }, "do"),
+    );
     assert.equal((await queue.get("a")).state, "ready");
     await queue.cancel("done");
     assert.match((await reset({ start: "earliest" }))[0], /runs 1 canceled/);

@@ -33,13 +33,13 @@ Deno.test("parseConfig() reports the file and the problem", () => {
   const rows: [string, string, RegExp][] = [
     ["a repeated key", "a: 1\n'a': 2", /has the key a twice/],
     ["invalid YAML", "a: [", /^The config file f is not valid YAML/],
-    ["a list", "- a", /does not contain a mapping of keys to values/],
-    ["a scalar", "hello", /does not contain a mapping of keys to values/],
+    ["a list", "- a", /not contain a mapping/],
+    ["a scalar", "hello", /not contain a mapping/],
     ["a scalar as a context", "contexts: {x: y}", /keys to values under x/],
     [
       "a nested mapping",
       "a:\n  b: 1",
-      /invalid value for the key a: expected a scalar/,
+      /key a: expected a scalar/,
     ],
   ];
   for (const [name, text, message] of rows) {

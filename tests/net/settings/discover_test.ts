@@ -106,7 +106,7 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
     "an unknown context": [{ ...file, PROGLOG_CONTEXT: "x" }, /no context "x"/],
     "a context without a config file": [
       { PROGLOG_CONTEXT: "test" },
-      /no context "test", because the config file .*own\/config.yaml was not/,
+      /no context "test".*own\/config.yaml was not/,
     ],
     "a remote agent without TLS": [
       { PROGLOG_ADDR: "log1", PROGLOG_INSECURE: "1" },

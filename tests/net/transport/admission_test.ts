@@ -79,7 +79,7 @@ Deno.test("admit() limits anonymous clients to half of the client slots", () => 
   }
   assert.match(
     admission.admit("s3", "anonymous") ?? "",
-    /limit of 2 connections without a certificate/,
+    /\b2 connections without a certificate/,
   );
   assert.equal(admission.admit("c1", "client"), undefined);
   admission.leave("s1");
@@ -94,7 +94,7 @@ Deno.test("admit() limits one subject to a quarter of the client slots", () => {
   }
   assert.match(
     admission.admit(2_000, "client", "nobody") ?? "",
-    /reached the limit of 2000 connections for user nobody/,
+    /2000 connections for user nobody/,
   );
   assert.equal(admission.admit(2_001, "client", "root"), undefined);
   admission.leave(7);

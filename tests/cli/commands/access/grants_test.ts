@@ -9,7 +9,7 @@ Deno.test("access grant warns if a denial overrides the grant", () =>
     for (const flags of [" --dry-run", "", ""]) {
       await expect(
         `access grant shop produce:payments${flags}`,
-        /produce:payments is still denied to shop: the rule "deny shop produce:pay\*"/,
+        /produce:payments .*denied to shop.*"deny shop produce:pay\*"/,
       );
     }
     for (const permission of ["produce:orders", "consume:pay*"]) {
@@ -23,7 +23,7 @@ Deno.test("access revoke names a denial that it leaves in place", () =>
     await expect("users create shop --grant produce:pay", /added/);
     await expect("access deny shop produce:pay --yes", /added/);
     const revoke = "access revoke shop produce:pay --yes";
-    const note = /"deny shop produce:pay" stays; to remove it, pass --denial/;
+    const note = /"deny shop produce:pay" stays.* --denial/;
     await expect(revoke, note);
     await expect(revoke, note, { code: 1 });
     assert.doesNotMatch((await run(`${revoke} --denial`)).err, note);

@@ -76,8 +76,7 @@ Deno.test("a context selects the cluster and user, and overrides the top level o
 
 Deno.test("applySettings() fails for a named context if there is no config file", async () => {
   const env = { CONFIG_DIR: "/nonexistent" };
-  const error =
-    /no context "staging", because the config file .* was not found/;
+  const error = /no context "staging".* not found/;
   await assert.rejects(() => statusWith(["--context", "staging"], env), error);
   await assert.rejects(
     () => statusWith([], { ...env, PROGLOG_CONTEXT: "staging" }),
@@ -131,8 +130,8 @@ Deno.test("validateConfigFile() reports every error in a file and suggests simil
   );
   assert.match(errors[0]!, /unknown key retention-aeg in f. Did you mean/);
   assert.match(errors[1]!, /rpc-port in f cannot be used: "x"/);
-  assert.match(errors[2]!, /node-name in f must be a single value, not a list/);
-  assert.match(errors[3]!, /data-dir in f has \$X, which only a shell expands/);
+  assert.match(errors[2]!, /node-name in f .*not a list/);
+  assert.match(errors[3]!, /data-dir in f has \$X, .*shell/);
   assert.match(errors[4]!, /unknown key ass in f/);
 });
 

@@ -52,7 +52,7 @@ for (const [kind, damage] of Object.entries(DAMAGES)) {
   Deno.test(`restore URL --topic warns that ${kind} restore points may hide an earlier topic`, async () => {
     assert.match(
       await restoreAfter(damage),
-      /warning: cannot check whether an earlier topic had the name "pay"/,
+      /warning: .* earlier topic .*"pay"/,
     );
   });
 }

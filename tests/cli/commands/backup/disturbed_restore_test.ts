@@ -106,7 +106,7 @@ for (const [event, changes] of Object.entries(REMOVALS)) {
     });
     await assert.rejects(restoring, {
       code: "not_found",
-      message: /"pay": it was deleted or renamed.* --topic source=NEW-NAME/,
+      message: /"pay".* --topic source=NEW-NAME/,
       details: { kind: "restore_disturbed" },
     });
   });

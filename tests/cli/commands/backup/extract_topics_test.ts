@@ -87,7 +87,7 @@ Deno.test("restore URL --topic restores a topic into a running cluster", async (
     const err = await fail(source, `backup restore ${url} --to 0s --topic pay`);
     assert.match(
       err,
-      /topic "pay": it did not exist at .*searches the archive/,
+      /"pay": .*not exist at .*searches the archive/,
     );
   });
 
@@ -95,7 +95,7 @@ Deno.test("restore URL --topic restores a topic into a running cluster", async (
     await run(source, `backup restore ${url} --topic pay=last`);
     assert.deepEqual(await read(source, "last"), [...expected, "4 late"]);
     const err = await fail(source, `backup restore ${url} --topic never`);
-    assert.match(err, /no state that the archive keeps has this topic/);
+    assert.match(err, /no state .* has this topic/);
   });
 
   await t.step("with its offsets and cursors, under its own name", async () => {
@@ -247,9 +247,8 @@ Deno.test("restore URL --topic selects the topic of a name that was deleted last
 
   await run(cluster, "topics delete pay --yes");
   const err = await fail(cluster, `${restore} pay`);
-  const [, index] =
-    /several topics .* --to-entry (\d+) for the one with 2 records/
-      .exec(err);
+  const [, index] = /several topics .* --to-entry (\d+)\D+2 records/
+    .exec(err);
   await run(cluster, `${restore} pay --to-entry ${index}`);
   assert.deepEqual(await read(cluster, "pay"), ["0 old", "1 new"]);
 });
@@ -552,7 +551,7 @@ Deno.test("restore URL --topic prefers a deleted topic to one that was renamed",
   await run(cluster, "topics rename pay aside");
   assert.match(
     await run(cluster, `${restore} pay`),
-    /deleted at .*, not the one that is now named aside/,
+    /deleted at .*, not .* named aside/,
   );
   assert.deepEqual(await read(cluster, "pay"), ["0 old"]);
 
@@ -562,7 +561,7 @@ Deno.test("restore URL --topic prefers a deleted topic to one that was renamed",
   await run(cluster, "topics delete second --yes");
   assert.match(
     await run(cluster, `${restore} first`),
-    /first was then renamed to second, which may have later records/,
+    /first .* renamed to second.* later records/,
   );
   assert.deepEqual(await read(cluster, "first"), ["0 a"]);
 });

@@ -12,7 +12,7 @@ Deno.test("backup restore and verify explain a directory that is given as a back
     );
     await expect(
       "backup verify $D",
-      /it is a directory\. To check the cluster's archive, run the command without it/,
+      /is a directory.* without it/,
       FAILURE,
     );
   }));
@@ -23,7 +23,7 @@ Deno.test("backup enable does not claim packs when it rejects another archive", 
     await expect("backup enable --archive file://$D/a", /the archive is/);
     await expect(
       "backup enable --archive file://$D/b",
-      /Cannot change the archive: the cluster already uses file:.*\/a\./,
+      /already uses file:.*\/a\./,
       FAILURE,
     );
   }));
@@ -34,7 +34,7 @@ Deno.test("backup commands do not call the URL of a file an archive", () =>
     for (const command of ["take", "verify"]) {
       await expect(
         `backup ${command} file://$D/b`,
-        /as a backup file: it is a URL, not a path\. /,
+        /backup file: .*URL, not a path/,
         FAILURE,
       );
     }

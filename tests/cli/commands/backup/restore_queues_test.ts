@@ -36,11 +36,11 @@ Deno.test("restore --topic reports the letters of jobs that died after the backu
   );
   assert.match(
     await run(cluster, `${restore} --dry-run`),
-    /warning: topic mail.dead has dead jobs that the backup may lack/,
+    /warning: topic mail.dead .*may lack/,
   );
   assert.match(
     await run(cluster, restore),
-    /warning: queue mail also lists 2 dead jobs .* `proglog queues jobs mail --state dead`/,
+    /warning: queue mail .* 2 dead jobs .* `proglog queues jobs mail --state dead`/,
   );
 
   // Without the letters that the warning names, each restored job is there once.

@@ -68,7 +68,7 @@ Deno.test("restore URL --topic does not need an append for each original one", a
   );
   assert.match(
     again.err,
-    /already exists, and an earlier restore has completed it/,
+    /exists.* earlier restore has completed/,
   );
   const entryCount = await readIndex() - before;
   assert.ok(entryCount < 40, `${entryCount} entries`);

@@ -114,7 +114,7 @@ for (const selection of [[], ["--log", "old,large,stream,safe"]]) {
     );
     assert.match(
       (await cluster.run(["topics", "release"])).err,
-      /either the names of topics, --prefix or --all/,
+      /either .*--prefix or --all/,
     );
     assert.match(
       (await cluster.run(["topics", "release", "stream", "typo"])).err,

@@ -134,7 +134,7 @@ Deno.test("a backup fails if compaction replaces its records with parts of later
   await first.send({ topic: "a" }, ["k2"], { key: "k" });
   await assert.rejects(
     backUp(() => first.commit().then(() => run("cluster", "pack"))),
-    /compaction changed topic "a" after the backup began/,
+    { code: "conflict", message: /compaction changed topic "a"/ },
   );
   const appends = [{ log: "b", records: [{ key: "k", value: "v" }] }];
   await cluster.client.transact({ appends });
@@ -142,7 +142,7 @@ Deno.test("a backup fails if compaction replaces its records with parts of later
     backUp(() =>
       cluster.client.transact({ appends }).then(() => run("cluster", "pack"))
     ),
-    /compaction changed topic "b" after the backup began/,
+    { code: "conflict", message: /compaction changed topic "b"/ },
   );
   assert.equal((await backUp(() => run("cluster", "pack"))).recordCount, 2);
 });

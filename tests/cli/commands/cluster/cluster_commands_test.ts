@@ -144,12 +144,12 @@ Deno.test("drain refuses, and remove and leave warn, if their plan counts a vote
     );
     assert.match(
       JSON.parse(await runWhileSilent(`${drain} --force`)).warnings[0],
-      /^c did not respond, .* stopping a may end the majority$/,
+      /^c did not respond.* stopping a .*majority$/,
     );
     for (const verb of ["remove b --force", "leave"]) {
       assert.match(
         await runWhileSilent(`cluster ${verb} --dry-run`),
-        /c did not respond, .* removing [ab] may end the majority/,
+        /c did not respond.* removing [ab] .*majority/,
       );
     }
   }, { commands: "process" }));

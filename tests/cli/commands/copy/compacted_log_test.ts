@@ -119,7 +119,7 @@ Deno.test("copyLog() stops if another writer took an offset of the source", () =
     await client.produce({ key: "x", value: "foreign" }, { log: "mirror" });
     await assert.rejects(
       copy(client),
-      /offset 6 of mirror is not from that source/,
+      { code: "conflict", message: /offset 6 of mirror is not from/ },
     );
   }));
 

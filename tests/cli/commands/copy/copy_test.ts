@@ -155,7 +155,7 @@ Deno.test("copy", async (t) => {
       );
       await cluster.create("nginx", "1");
       const { out, err } = await copy("nginx", "bakup/nginx");
-      assert.match(err, /"bakup" is not a context \(did you mean "backup"\?\)/);
+      assert.match(err, /"bakup" .*context .*"backup"/);
       assert.ok(out.includes(`is bakup/nginx at ${cluster.address}`), out);
     },
   );

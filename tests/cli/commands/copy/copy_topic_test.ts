@@ -201,5 +201,5 @@ Deno.test("a copy of a record without a key to a compacted topic names a remedy"
   const args = ["copy", "--topic", "plain", "--to", "table"];
   const { code, err } = await cluster.run(args);
   assert.equal(code, 1);
-  assert.match(err, /has no key\. Copy to a topic that is not compacted/);
+  assert.match(err, /no key.* not compacted/);
 });

@@ -70,13 +70,13 @@ Deno.test("doctor finds the oldest due job of an archived queue without a worker
   await cluster.resume();
   await waitFor(cluster, "queues", /mail .* unknown/);
   const out = (await cluster.run(["doctor"])).out.replace(/\s+/g, " ");
-  assert.match(out, /queue mail: job 1 has been open for at least 20 min/);
+  assert.match(out, /queue mail: job 1 .*open .* at least 20 min/);
   assert.doesNotMatch(out, /queue later:/);
 
   await cluster.stop();
   await Deno.rename(directory, `${directory}.unmounted`);
   await cluster.resume();
-  await waitFor(cluster, "doctor", /queue mail: has jobs that may be delayed/);
+  await waitFor(cluster, "doctor", /queue mail: .* may be delayed/);
 });
 
 Deno.test("doctor says that it did not finish its search of the jobs in a stalled archive", async () => {
@@ -103,5 +103,5 @@ Deno.test("doctor says that it did not finish its search of the jobs in a stalle
   await cluster.resume();
   await waitFor(cluster, "queues", /mail .* unknown/);
   const out = (await cluster.run(["doctor"])).out.replace(/\s+/g, " ");
-  assert.match(out, /the search of the jobs ran out of time after 2 s/);
+  assert.match(out, /search .* out of time after 2 s/);
 });

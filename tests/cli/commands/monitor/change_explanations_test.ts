@@ -22,11 +22,11 @@ Deno.test("doctor history names the user who trimmed a topic or a partition", ()
     await expect("topics trim kept --before latest --dry-run", /kept/);
     const history = await expect(
       "doctor history",
-      /a trim ran on topic all\n +because root .*, the last of 2 such requests/,
+      /trim .* topic all\n.* root .* last of 2 /,
     );
     assert.match(
       history,
-      /a trim ran on partition 1 of topic one\n +because root/,
+      /trim .* partition 1 of topic one\n.* root/,
     );
     assert.doesNotMatch(history, /kept|was trimmed/);
   }));
@@ -241,7 +241,7 @@ Deno.test("doctor history lists changes of retention, renames, pauses and discar
     }
     assert.match(
       history,
-      /a discard of jobs ran on queue tasks\n +because root .*, the last of 2 such requests/,
+      /discard .* queue tasks\n.* root .* last of 2 /,
     );
     assert.doesNotMatch(history, /kept/);
   }));

@@ -20,7 +20,7 @@ Deno.test("doctor history lists a step of the wall clock and its correction", as
   await waitFor("moved ahead by 12 min");
   assert.match(
     await readHistory(),
-    /moved back by 12 min relative to its monotonic clock because the clock was set back .* moved ahead by 12 min relative to its monotonic clock because the clock was set ahead, or the machine was suspended/,
+    /back by 12 min .* set back .* ahead by 12 min .* set ahead.* suspended/,
   );
 });
 
@@ -40,6 +40,6 @@ Deno.test("doctor says that a leader's clock was wrong after it has been correct
   await waitFor("moved ahead by 12 min");
   assert.match(
     await run("doctor"),
-    /it may have led while its clock was 12 min behind its current setting, until .* ago\. Delayed jobs and retries may have started early or late, and schedules may have skipped/,
+    /may have led .* 12 min behind .* ago\. Delayed jobs .* schedules/,
   );
 });

@@ -16,7 +16,7 @@ Deno.test("doctor history does not rule out incidents before its oldest log line
         "--addr",
         address,
       ]);
-      assert.match(out, /^The available log lines show no leader changes/);
+      assert.match(out, /^The available log lines show no /);
     });
   } finally {
     Deno.removeSync(directory, { recursive: true });

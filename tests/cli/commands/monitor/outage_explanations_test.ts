@@ -31,11 +31,10 @@ Deno.test("explain() blames no node if all nodes have lost each other", () => {
     ...pairs.map(([node, member]) => [10, node, "member failed", { member }]),
     ...pairs.map(([node, member]) => [40, node, "member join", { member }]),
   ], { a: -1, b: -1, c: -1 });
-  assert.deepEqual(explanations.map(({ incident }) => incident).sort(), [
-    "a and b could not reach c for at least 30 s",
-    "a and c could not reach b for at least 30 s",
-    "b and c could not reach a for at least 30 s",
-  ]);
+  assertText(
+    "nodes that have all lost each other",
+    explanations.map(({ incident }) => incident).sort(),
+  );
 });
 
 Deno.test("explain() does not trust one report about a node whose own log is unavailable", () => {

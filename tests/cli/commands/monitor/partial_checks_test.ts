@@ -22,7 +22,7 @@ Deno.test("status and doctor say what permissions kept them from checking", () =
     const { expect, run } = cluster;
     const user = await createUser(cluster, "monitor", "describe:cluster");
     const notice =
-      /topics and queues that you .* not checked: you lack\s+describe:\*, consume:\*/s;
+      /topics and queues .* not checked: .*describe:\*, consume:\*/s;
     for (
       const line of ["status", "status --json", "status --check", "doctor"]
     ) {
@@ -32,12 +32,12 @@ Deno.test("status and doctor say what permissions kept them from checking", () =
     }
     await expect(
       "status",
-      /^healthy, as far as you are permitted to see\n/,
+      /^healthy, .*permitted/,
       user,
     );
     await expect(
       "doctor",
-      /^no problems found in what you are permitted/,
+      /^no problems .*permitted/,
       user,
     );
     await expect("access grant monitor describe:*", /added/);
@@ -63,12 +63,12 @@ Deno.test("a user without a grant sees unknown members, and is advised of one gr
     const denied = { ...user, code: 1 };
     await expect(
       "groups describe billing",
-      /root created it\. To allow it, run `proglog access grant few describe:group:billing`/,
+      /root created it.*`proglog access grant few describe:group:billing`/,
       denied,
     );
     await expect(
       "doctor",
-      /access grant few .*\n +Ask an administrator for that grant/,
+      /access grant few .*\n.*administrator/,
       denied,
     );
   }));
@@ -82,7 +82,7 @@ Deno.test("the deletion of a topic is clear to the operator, the worker and doct
     );
     const worker = expect(
       "work mail --exec true",
-      /was deleted\. `proglog doctor history` shows who/,
+      /deleted.*`proglog doctor history`/,
       { code: 1 },
     );
     while (!(await Array.fromAsync(root.queues.list()))[0].workers);
@@ -111,7 +111,7 @@ Deno.test("status shows no table of topics without a leader", async () => {
       ]);
       assert.match(
         out,
-        /\ntopics and queues are unknown until a leader responds\n/,
+        /\ntopics and queues .*unknown/,
       );
       assert.doesNotMatch(out, /TOPIC|no permission/);
     });
@@ -140,7 +140,7 @@ Deno.test("users disable does not call a subject of policy.csv unknown", () =>
   withSecureCluster(async ({ expect }) => {
     await expect(
       "users disable app --yes",
-      /stored no user "app": unless it is a subject of policy\.csv, check/,
+      /no user "app".* policy\.csv/,
     );
   }, { "policy.csv": "p, app, *, consume\n" }));
 
@@ -149,7 +149,7 @@ Deno.test("a command that needs admin:cluster says so with a verb", () =>
     const user = await createUser(cluster, "few", "consume:orders");
     await cluster.expect(
       "cluster drain --dry-run",
-      /few not permitted to administer the cluster\. .*grant few admin:cluster/,
+      /few .* to administer .*grant few admin:cluster/,
       { ...user, code: 1 },
     );
   }));

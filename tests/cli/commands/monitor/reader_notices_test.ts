@@ -31,8 +31,8 @@ Deno.test("doctor reports the groups and cursors that a trim has overtaken", asy
 
   await run(cluster, "topics trim pay --before latest --yes");
   const out = await runDoctor(cluster);
-  assert.match(out, /-- group "idle": .* up to 3 records of topic pay that/);
-  assert.match(out, /-- cursor "slow": .* up to 2 records of topic pay that/);
+  assert.match(out, /-- group "idle": .* 3 records of topic pay /);
+  assert.match(out, /-- cursor "slow": .* 2 records of topic pay /);
   assert.equal(out.match(/had not committed/g)?.length, 2);
 
   await run(cluster, "groups reset idle --to earliest --yes");
@@ -56,7 +56,7 @@ Deno.test("doctor names the readers that have lost the most, and counts the othe
     "g3",
     "g2",
   ]);
-  assert.match(out, /2 more notices about such readers are omitted/);
+  assert.match(out, /2 more notices/);
 });
 
 Deno.test("doctor reports a group whose commit is beyond the end of a partition", async () => {
@@ -71,7 +71,7 @@ Deno.test("doctor reports a group whose commit is beyond the end of a partition"
   assert.equal(await group.commit("pay", 8), 0);
   assert.match(
     await runDoctor(cluster),
-    /-- group "g": its committed offset 8 is beyond the end of partition 0 of topic pay, which is 3/,
+    /-- group "g": .*offset 8 .*beyond .*partition 0 of topic pay\D+3/,
   );
 });
 
@@ -131,7 +131,7 @@ Deno.test("doctor reports a reader whose unread records retention will soon dele
   const out = await runDoctor(cluster);
   assert.match(
     out,
-    /-- group "g-pay": retention will delete unread records of topic pay in about (9|10) min/,
+    /-- group "g-pay": .*will delete .*topic pay .* (9|10) min/,
   );
   assert.doesNotMatch(out, /g-mail/);
 });

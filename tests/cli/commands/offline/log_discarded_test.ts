@@ -102,7 +102,7 @@ Deno.test("repair discarded prints the intact records, and then reports damage",
     const { code, out, err } = await proglog(["repair", "discarded", data]);
     assert.equal(code, 1);
     assert.equal(out, `{"log":"orders",${ORDER_FIELDS}}\n`);
-    assert.match(err, /9-11-2-2.entries: it is damaged at position 16/);
+    assert.match(err, /9-11-2-2.entries: .*damaged at position 16/);
   }));
 
 Deno.test("repair discarded --delete removes all files, and cannot select a log", () =>

@@ -3,6 +3,9 @@ import assert from "node:assert/strict";
 import { until } from "../../../e2e/support/process.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { proglog } from "../../support/proglog.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 /** Starts an agent with the topic "mail", which has three partitions and a queue. */
 async function withMail(test) {
@@ -274,7 +277,7 @@ Deno.test("queues show and topics trim claim only what has happened to a job", (
     const worker = client.queue("one").work(() => "sent");
     assert.match(
       (await run("queues show one --id corrected --wait 1m")).out,
-      /^value +\(not kept: the job was retried with other data\)$/m,
+      /^value +\(not kept: .*other data\)$/m,
     );
     await until(
       "the delayed job is parked",
@@ -292,16 +295,14 @@ Deno.test("queues show and topics trim claim only what has happened to a job", (
     await run("produce --topic one --job-id ready 1");
     for (const before of ["latest", "4"]) {
       const { out } = await run(`topics trim one --before ${before} --dry-run`);
-      assert.deepEqual(out.match(/^.*open job.*$/gm), [
-        "this deletes 2 open jobs (1 waiting on disk), which the workers have not finished",
-      ]);
+      assertText("the trim of open jobs", out.match(/^.*open job.*$/gm));
       assert.match(out, /^queue one +one +0 +\d+ +4 +2 +0 /m);
     }
 
     await run("topics trim one.dead --before latest --yes");
     assert.match(
       (await run("queues show one --id trimmed")).out,
-      /^state +resolved: it was dead, and its copy cannot be found$/m,
+      /^state +resolved: .*dead.* cannot be found$/m,
     );
     for (const option of ["--erase-result-of corrected", "--before 0"]) {
       const { code, out, err } = await run(`topics trim one ${option} --yes`);
@@ -316,18 +317,14 @@ Deno.test("queues retry and show report only what is known about a job", () =>
     const queue = client.queue("plain");
     for (const id of ["a", "b"]) await queue.add(id, { id, key: "k" });
     await run("queues list");
-    assert.deepEqual(await run("queues retry plain 0 1"), {
-      code: 0,
-      out: "retried 0 jobs of queue plain\n" +
-        "1 ready job: unchanged, and waiting for a worker\n" +
-        "1 blocked job: unchanged, and waiting for an earlier job with the same key\n",
-      err: "",
-    });
+    const retried = await run("queues retry plain 0 1");
+    assert.deepEqual([retried.code, retried.err], [0, ""]);
+    assertText("the retry of jobs that have not failed", retried.out);
 
     await run("topics trim plain --before latest --yes");
     const { code, err } = await run("queues show plain --id a");
     assert.equal(code, 1);
-    assert.match(err, /record was deleted.*ID is still in use.*--replace/s);
+    assert.match(err, /deleted.*still in use.*--replace/s);
     assert.doesNotMatch(err, /Check the name/);
   }));
 

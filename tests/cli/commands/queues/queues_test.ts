@@ -16,6 +16,9 @@ import {
   withJobsLog,
 } from "../../../support/queue_fixture.ts";
 import { proglog } from "../../support/proglog.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 function withCli(test) {
   return withJobsLog(({ client, address }) =>
@@ -60,9 +63,9 @@ Deno.test("queues lists queues, jobs and failures, and shows one job", () =>
 Deno.test("queues retry and discard print a plan, and fail for a job that they skip", () =>
   withCli(async (client, run) => {
     const { worker } = await fillQueue(client);
-    assert.equal(
+    assertText(
+      "the plan to discard a running job",
       (await run("queues discard jobs 3 --dry-run")).out,
-      "would discard job 3 of queue mail of topic jobs\n1 running job: aborted and marked as dead\ndead jobs are reported until you retry them, or resolve them with --dead\n",
     );
     assert.equal((await worker.info()).running, 1);
     const retried = await run("queues retry jobs 0 1");
@@ -105,7 +108,7 @@ Deno.test("queues explains bad arguments", () =>
       await client.queues.put({ log: "jobs", queue });
     }
     const rows = [
-      ["show jobs 0", /several queues: choose one of audit, mail with --queue/],
+      ["show jobs 0", /several queues.* audit, mail .*--queue/],
       ["show jobs 0 --queue mial", /no queue "mial" .* it has audit, mail/],
       ["show jobs 0 --queue mail", /Cannot find job 0: the next offset/],
       ["show jobs 1.5", /1\.5/],
@@ -213,11 +216,11 @@ Deno.test("findQueueProblems() reports exactly one finding for each problem", ()
     [{ oldest: { ...old, ageMinMs: 1_800_000 } }, /open for at least 30 min/],
     [{ oldest: { ...old, ageMinMs: 0 } }, /open for an unknown time/],
     [{ deleted: 3 }, /deleted 3 open jobs/],
-    [{ workers: 0 }, /no workers, .* 60 min beyond the topic's age limit/],
+    [{ workers: 0 }, /no workers, .* 60 min .* age limit/],
     [{ deadLetters: 2 }, /^2 dead jobs$/],
     [
       { oldest: old },
-      /job 7 has been open for at least 60 min and is running on w1/,
+      /job 7 .* at least 60 min .* running on w1/,
     ],
   ] as const;
   assert.deepEqual(findQueueProblems(healthy), []);

@@ -7,6 +7,9 @@ import { Printer } from "../../../../cli/commands/records/record_printer.ts";
 import { offset } from "../../../../core/ids.ts";
 import { encodeRecords } from "../../../../core/log/record/record.ts";
 import { captureWarnings } from "../../../support/warnings.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const utf8 = new TextEncoder();
 
@@ -49,11 +52,10 @@ Deno.test("execForBatch() runs the command for each record, and warns of keys th
     const warnings = await captureWarnings(async () => {
       ends = await Array.fromAsync(runs);
     });
-    assert.deepEqual(warnings.map((warning) => warning.split(";")[0]), [
-      "the key at offset 8 contains a NUL byte",
-      "the key at offset 9 is longer than 32768 bytes",
-      "the key at offset 14 is not UTF-8",
-    ]);
+    assertText(
+      "keys that a variable cannot hold",
+      warnings.map((warning) => warning.split(";")[0]),
+    );
     assert.deepEqual(
       ends.map(({ failure }) => failure),
       keys.map(() => undefined),

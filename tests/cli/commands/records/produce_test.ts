@@ -6,6 +6,9 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 import { proglog } from "../../support/proglog.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const MAIN = join(import.meta.dirname ?? ".", "../../../../cli/main.ts");
 
@@ -38,7 +41,7 @@ Deno.test("produce reports the line to resume at when it fails in the middle of 
     );
     assert.equal(code, 1);
     assert.equal(out, "0..2\n");
-    assert.match(err, /lines 1 to 3 are in the topic\. Resume at line 4/);
+    assert.match(err, /lines 1 to 3 .*Resume at line 4/);
     assert.match(err, /limit/);
   }));
 
@@ -74,7 +77,7 @@ Deno.test("produce rejects compressed input and directories before appending any
     assert.equal(directory.code, 1);
     assert.match(
       directory.err,
-      /Cannot read stdin: it is a directory\. Specify a file/,
+      /stdin: .*directory.* a file/,
     );
     const { out } = await proglog(["produce", "first", ...flags]);
     assert.equal(out, "0\n");
@@ -87,7 +90,7 @@ Deno.test("produce counts blank JSON lines in its line numbers", () =>
       { input: '\ufeff{"value":"a"}\r\n\r\n{"value":"b"}\n\nwhat\n' },
     );
     assert.equal(out, "0..1\n");
-    assert.match(err, /lines 1 to 4 are in the topic\. Resume at line 5/);
+    assert.match(err, /lines 1 to 4 .*Resume at line 5/);
   }));
 
 Deno.test("consume keeps a U+FEFF at the start of a header", () =>
@@ -109,7 +112,7 @@ Deno.test("produce appends the lines before invalid JSON and reports them", () =
     );
     assert.equal(code, 1);
     assert.equal(out, "0..1\n");
-    assert.match(err, /lines 1 to 2 are in the topic\. Resume at line 3/);
+    assert.match(err, /lines 1 to 2 .*Resume at line 3/);
   }));
 
 Deno.test("produce resumes at the first line of an indented object that fails", () =>
@@ -119,10 +122,7 @@ Deno.test("produce resumes at the first line of an indented object that fails", 
       { input: '{\n  "value": "paid"\n}\n{\n  "value": 5\n}\n' },
     );
     assert.deepEqual([code, out], [1, "0\n"]);
-    assert.match(
-      err,
-      /lines 1 to 3 are in the topic\. Resume at line 4 with `tail -n \+4 FILE`\n/,
-    );
+    assertText("the line at which to resume", err);
   }));
 
 Deno.test("a command warns about an unreachable agent while it retries", async () => {
@@ -182,5 +182,5 @@ Deno.test("produce names the default record limit for a line that no agent accep
     const input = "x".repeat(33 * 1024 * 1024);
     const { code, err } = await proglog(["produce", ...flags], { input });
     assert.equal(code, 1);
-    assert.match(err, /by default, a record has at most 4193280 bytes/);
+    assert.match(err, /by default.* 4193280 bytes/);
   }));

@@ -6,6 +6,9 @@ import {
   recordToJson,
 } from "../../../../cli/commands/records/record_json.ts";
 import { fc } from "../../../support/property.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const utf8 = new TextEncoder();
 const parse = (
@@ -58,7 +61,7 @@ Deno.test("JsonRecordParser reports the reason and line number of invalid input"
   for (
     const [text, reason] of [
       ["what", "Cannot read line 3: it is not JSON"],
-      ['{"value":', /is an incomplete object: .*`jq -c \. FILE`/],
+      ['{"value":', /incomplete object.*`jq -c \. FILE`/],
       ["[", /starts an array, .*`jq -c '\.\[\]' FILE`/],
       ['[{"value":"x"}]', /starts an array/],
       ['{"value":"x",}', /has a trailing comma/],
@@ -143,9 +146,7 @@ Deno.test("JsonRecordParser warns once that the header of a job ID gives a recor
 Deno.test("JsonRecordParser uses the last of two equal fields and warns once", () => {
   const { values, warnings } = readAll('{"value":"a","value":"b"}\n'.repeat(2));
   assert.deepEqual(values, ["b", "b"]);
-  assert.deepEqual(warnings, [
-    'line 1 has the field "value" twice; only the last one is used',
-  ]);
+  assertText("a repeated field", warnings);
 });
 
 Deno.test("JsonRecordParser treats null fields, as jq prints missing ones, as absent", () => {
@@ -164,14 +165,13 @@ Deno.test("JsonRecordParser reads indented objects, as jq prints them", () => {
   const { values } = readAll(`${indented}\n{"value":"b"}\n${indented}\n`);
   assert.deepEqual(values, ["{\n}", "b", "{\n}"]);
   assert.throws(() => readAll('{"value":"a"}\n{\n  "value": "b"'), {
-    message:
-      "Cannot read the object on line 2: the input ends before its closing brace",
+    message: /object on line 2: .*closing brace/,
   });
   assert.throws(() => readAll('{\n  "value": 5\n}'), {
-    message: /^Cannot read the object on line 1: invalid value/,
+    message: /object on line 1: invalid value/,
   });
   assert.throws(() => readAll(`{\n${`${"x".repeat(1 << 20)}\n`.repeat(80)}`), {
-    message: /^Cannot read the object on line 1: it is longer than/,
+    message: /object on line 1: .*longer than/,
   });
 });
 

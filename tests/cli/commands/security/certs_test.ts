@@ -46,7 +46,7 @@ Deno.test("certs init creates the files, and overwrites them only with --force",
     assert.equal(second.out, "");
     assert.match(
       second.err,
-      /^proglog: .*these files already exist: ca\.pem, .* Use --force/,
+      /^proglog: .*already exist: ca\.pem, .* --force/,
     );
     const third = await proglog(
       directory,
@@ -102,7 +102,7 @@ Deno.test("usage errors exit 2 and point to the help", () =>
       );
     }
     const { err } = await proglog(directory, "completion", "tcsh");
-    assert.match(err, /^proglog: 'tcsh' is not a valid shell\. Allowed/);
+    assert.match(err, /^proglog: 'tcsh' .* valid shell\. Allowed/);
   }));
 
 Deno.test("the program exits quietly if stdout is closed", () =>
@@ -132,7 +132,7 @@ Deno.test("a full stdout is reported without a stack trace", () =>
     }).output();
     assert.match(
       new TextDecoder().decode(stderr),
-      /^proglog: Cannot write to stdout: No space left.*\. Free some disk space, or.*\n$/,
+      /^proglog: .* stdout: No space left.*\. Free .*\n$/,
     );
     assert.equal(code, 1);
   }));

@@ -57,7 +57,7 @@ Deno.test("removeUnusedKeys() fails if a node still has an old key", async () =>
   const client = createFakeClient([["new", "old"]], { isStuck: true });
   await assert.rejects(removeUnusedKeys(client), (error) => {
     const { text } = describeFailure(error, "certs");
-    return /still has an old gossip key\. Run this command again/.test(text);
+    return /old gossip key.* Run .* again/.test(text);
   });
 });
 

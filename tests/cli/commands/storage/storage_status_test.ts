@@ -6,6 +6,9 @@ import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admi
 import { create } from "../../../../net/rpc/protobuf.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 import { proglog } from "../../support/proglog.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 Deno.test("backup status does not confirm an erasure without a leader", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_status_" });
@@ -57,7 +60,7 @@ function format(
 Deno.test("formatStatus() does not depend on a wrong local clock", () => {
   for (const aheadMs of [45 * DAY_MS, -45 * DAY_MS]) {
     const text = format({ aheadMs }, { aheadMs }, { aheadMs });
-    assert.match(text, /^erasure .* due to leave the disks within 5 h$/m);
+    assert.match(text, /^erasure .* due .* within 5 h$/m);
     assert.doesNotMatch(text, /after the deadline/);
   }
 });
@@ -67,7 +70,7 @@ Deno.test("formatStatus() names a leader's wrong clock, and no deadline that dep
   assert.match(text, /^clock +a: its clock is 45 d ahead/m);
   assert.match(
     text,
-    /^erasure +deleted records remain; the deadline is unknown/m,
+    /^erasure .*deadline is unknown/m,
   );
 });
 
@@ -117,7 +120,7 @@ Deno.test("formatStatus() names an earlier leader as a cause of a pending clock 
   const nodes = [{ name: "a", role: "leader", status }];
   assert.match(
     formatStatus({ leader: "a", nodes } as never, Date.now()).join("\n"),
-    /^clock +a: .* a wrong clock on this or an earlier leader/m,
+    /^clock +a: .* earlier leader/m,
   );
 });
 
@@ -142,12 +145,12 @@ Deno.test("formatStatus() excepts the damaged packs of any node from the restora
   // A new leader does not know the damage that a deep check has found in other objects.
   assert.match(
     formatWithDamage([]),
-    /^ +unless an object was just lost or is damaged; .*--deep/m,
+    /^ +unless .* just lost.*--deep/m,
   );
   const text = formatWithDamage(["p"]);
   assert.match(text, /^backup .* can restore .*, unless .* damaged pack$/m);
   // A check without --deep does not find damage inside a pack.
-  assert.match(text, /`proglog backup verify --deep` to list the affected/);
+  assert.match(text, /`proglog backup verify --deep` to list/);
 });
 
 Deno.test("formatStatus() lists a wiped node once", () => {
@@ -173,8 +176,8 @@ Deno.test("formatStatus() blames the leader's clock for unknown restorable times
       storage: name === "a" ? storage : {},
     }),
   }));
-  assert.equal(
+  assertText(
+    "the backup of a leader with a wrong clock",
     formatStatus({ leader: "a", nodes } as never, 10 * DAY_MS)[1],
-    "backup    what it can restore is unknown while a clock is wrong",
   );
 });

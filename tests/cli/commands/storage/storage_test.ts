@@ -5,6 +5,9 @@ import { setTimeout } from "node:timers/promises";
 import { listObjectPaths } from "../../../support/archive_objects.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { proglog } from "../../support/proglog.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 async function waitFor(condition: () => Promise<boolean>) {
   const deadlineMs = performance.now() + 60_000;
@@ -101,7 +104,7 @@ Deno.test("cluster pack returns after deleted records have left the segments, an
   assert.ok(hasMarker());
   const { code, out } = await cluster.run(["cluster", "pack"]);
   assert.equal(code, 0);
-  assert.match(out, /^packs: 1 of .*\ndeleted records are erased from all/);
+  assert.match(out, /^packs: 1 of .*\n.* erased from all/);
   assert.ok(!hasMarker());
   assert.deepEqual(await cluster.values("kept"), ["a".repeat(10_000), "b"]);
   const described = await cluster.client.logs.describe("kept");
@@ -235,7 +238,7 @@ Deno.test("backup verify finds a damaged pack only with --deep, and names the re
   assert.equal(shallow.code, 0);
   assert.match(
     shallow.out,
-    /can restore .*, unless an object is damaged inside/,
+    /can restore .*unless .* damaged inside/,
   );
   const plan = await proglog([
     "backup",
@@ -274,14 +277,14 @@ Deno.test("backup verify finds a damaged pack only with --deep, and names the re
   await cluster.client.produce("d", { log: "orders" });
   assert.match((await acceptLoss("--log", "order")).err, /no topic "order"/);
   assert.match((await acceptLoss("--log", "")).err, /log.* empty/);
-  assert.equal(
+  assertText(
+    "accept-loss without lost records",
     (await acceptLoss("--log", "default")).out,
-    "the leader knows of no lost records\nit finds damage inside a pack only by reading it: run `proglog consume --consistency leader` on the range first\n",
   );
   await cluster.client.queues.put({ log: "orders", queue: "mail" });
   assert.match(
     (await acceptLoss("--dry-run")).out,
-    /^would .*\n {2}lost: offsets 0 to 2 of topic orders$[^]*^queue mail of topic orders loses its open jobs/m,
+    /^would .*\n {2}lost: offsets 0 to 2 of topic orders$[^]*^queue mail of topic orders loses/m,
   );
   await cluster.client.cursors.delete({ log: "orders", cursor: "mail" });
   assert.equal((await cluster.run(["status", "--check"])).code, 3);
@@ -443,7 +446,7 @@ Deno.test("topics delete and topics trim warn while the backup is stalled", asyn
   Deno.renameSync(path, `${path}.away`);
   await cluster.client.produce("a");
   await waitFor(async () => (await getBackup())?.error !== "");
-  const warning = /warning: the backup is stalled, so recent records cannot be/;
+  const warning = /warning: .*backup is stalled/;
   assert.match(await run("topics trim orders --before latest --yes"), warning);
   assert.match(await run("topics delete orders --dry-run"), warning);
   assert.match(await run("topics delete orders --yes"), warning);

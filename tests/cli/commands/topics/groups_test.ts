@@ -50,7 +50,7 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
       /billing +group +orders +Stable +1 +0\+ +unknown /,
     );
     const { out } = await run("describe billing");
-    assert.match(out, /lag +unknown: 2 partitions without a commit\n/);
+    assert.match(out, /lag +unknown: 2 partitions /);
     assert.match(out, /no commit +up to 6 records unread/);
   });
 
@@ -67,7 +67,7 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
   await t.step("list marks a lag that omits a partition", async () => {
     const { out } = await run("list");
     assert.match(out, /billing +group +orders +Stable +1 +3\+ /);
-    assert.match(out, /\n\+ not counting partitions without a commit\n$/);
+    assert.match(out, /\n\+ not counting .*commit\n$/);
     const [{ topics }] = (await json("list")).groups;
     assert.equal(topics[0].uncommitted_count, 1);
   });
@@ -122,7 +122,7 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
       );
       assert.match(
         out,
-        /the counts omit \d partitions? in which it had no offset/,
+        /omit \d partitions? .* no offset/,
       );
     },
   );

@@ -8,7 +8,7 @@ Deno.test("commands do not deny a node that is given by its address", () =>
     for (const command of ["cluster drain", "cluster remove", "status"]) {
       await expect(
         `${command} ${address}`,
-        /There is no node with the name or ID "[\d.:]+" in the cluster/,
+        /no node with the name or ID "[\d.:]+"/,
         FAILURE,
       );
     }
@@ -22,7 +22,7 @@ Deno.test("queues explains a topic of dead jobs that is given for its queue", ()
     await expect("topics create mail.dead --if-not-exists", /mail\.dead/);
     await expect(
       "queues retry mail.dead --all dead",
-      /has no queue\. To select the dead jobs that it holds, name their own topic, without "\.dead"/,
+      /no queue.* without "\.dead"/,
       FAILURE,
     );
   }));

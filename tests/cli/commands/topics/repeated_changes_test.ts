@@ -1,6 +1,9 @@
 /** Tests that a repeated command does not claim an effect that it did not have. */
 import assert from "node:assert/strict";
 import { withSecureCluster } from "../../support/secure_cluster.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 Deno.test("topics trim says that it deleted records only if it did", () =>
   withSecureCluster(async ({ expect }) => {
@@ -87,15 +90,10 @@ Deno.test("doctor history says that a reader was reset only if it moved", () =>
       await expect(`groups reset ${reader} --to latest`, /./);
     }
     const history = await expect("doctor history", /because root/);
-    assert.deepEqual(
+    assertText(
+      "resets that did and did not move a reader",
       history.match(/.*(was reset|did not move).*/g).map(
         (line) => /(group g|cursor or|a reset).*/.exec(line)[0],
       ).sort(),
-      [
-        "a reset did not move cursor or queue c of topic t",
-        "a reset did not move group g",
-        "cursor or queue c of topic t was reset",
-        "group g was reset",
-      ],
     );
   }));

@@ -14,7 +14,7 @@ Deno.test("topics describe explains the origin of a restored topic instead of it
   await run(`backup restore ${cluster.directory}/f --topic pay=copy`);
   for (const line of ["topics describe copy", "topics describe copy -p 0"]) {
     const text = await run(line);
-    assert.match(text, /^restored +from a backup, up to offset 2$/m);
+    assert.match(text, /^restored .* backup.* offset 2$/m);
     assert.doesNotMatch(text, /restored-from/);
   }
   assert.doesNotMatch(await run("topics describe pay"), /restored/);

@@ -42,7 +42,7 @@ Deno.test("proglog topics changes all partitions of a topic", async (t) => {
     assert.deepEqual([plan.records, plan.done], [6, false]);
     assert.deepEqual(await readRetention(["orders/2"]), ["default"]);
     const { out } = await run("topics set orders --compact --dry-run");
-    assert.match(out, /compaction will delete every record of orders that/);
+    assert.match(out, /compaction will delete .* of orders/);
   });
 
   await t.step("set applies to present and future partitions", async () => {

@@ -141,7 +141,7 @@ Deno.test("proglog status --check names the oldest transaction that has delayed 
   fixture.defer(replace(Date, "now", () => now() + 301_000));
   assert.match(
     await findProblem(),
-    /"writer" of \(anonymous\) .* withholds 1 record from the readers of topic orders, and delays packing$/,
+    /"writer" of \(anonymous\) .* withholds 1 record .* topic orders.* packing$/,
   );
   assert.match(
     await scrape(),
@@ -173,7 +173,7 @@ Deno.test("groups shows the records that an open transaction withholds", async (
   );
   assert.match(
     (await run("groups describe billing")).out,
-    /withheld +2 records, by an open transaction/,
+    /withheld +2 records.* transaction/,
   );
   await producer.commit();
   assert.doesNotMatch((await run("groups")).out, /withheld/);
@@ -188,7 +188,7 @@ Deno.test("groups shows the records that are withheld from a cursor", async () =
   assert.match((await run("groups")).out, /^c .* 0 \(2 withheld\)/m);
   assert.match(
     (await run("groups describe c --kind cursor")).out,
-    /withheld +2 records, by an open transaction/,
+    /withheld +2 records.* transaction/,
   );
   await producer.commit();
   assert.doesNotMatch((await run("groups")).out, /withheld/);

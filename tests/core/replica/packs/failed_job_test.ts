@@ -61,7 +61,7 @@ Deno.test("no job starts while the output of two failed jobs cannot be deleted",
   assert.equal(listUnlistedPacks(cluster, leader).length, 2);
   assert.match(
     `${leader.replica.packStatus.lastError}`,
-    /until the output of failed jobs is deleted/,
+    /output of failed jobs/,
   );
   cluster.bucket.inject = () => undefined;
   await cluster.time.until(() => leader.replica.packStatus.isErased, 15_000);

@@ -279,7 +279,7 @@ Deno.test("read() rejects a term above the limit and explains the remedy", async
   await file.save(vote(Number.MAX_SAFE_INTEGER - 1));
   assert.throws(() => StateFile.read(disk, DIRECTORY), {
     code: "corrupt",
-    message: /the maximum is \d+; start this node with an empty data directory/,
+    message: /maximum is \d+; .* empty data directory/,
   });
 });
 

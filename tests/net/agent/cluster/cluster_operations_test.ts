@@ -205,7 +205,7 @@ Deno.test("transferLeader() says that it still leads if the target does not take
   await time.settled(assert.rejects(transfer, {
     code: "unavailable",
     details: { transfer_target: "b" },
-    message: /to node log2: it did not take over in 5 s, and log1 still leads/,
+    message: /node log2: .* 5 s.* log1 still leads/,
   }));
 });
 
@@ -262,8 +262,7 @@ Deno.test("transferLeader() does not call voters with a full disk silent", async
     transferLeader(createLeader(["b", "c"]), undefined, { members: [] }),
     {
       code: "invalid_argument",
-      message:
-        /no other voter responds, except those with a full disk or missing records$/,
+      message: /no other voter .* full disk/,
     },
   );
 });

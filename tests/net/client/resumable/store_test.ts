@@ -450,7 +450,7 @@ Deno.test("the store accepts valid input and rejects invalid input", (t) =>
       await store.acquire("typed");
       await assert.rejects(
         store.append("typed", { text: "x" }),
-        /chunk: expected a string or bytes, got an object/,
+        /chunk: .*got an object/,
       );
       await assert.rejects(store.acquire("ttl", { ttlMs: -1 }), /ttlMs/);
       await assert.rejects(

@@ -392,7 +392,10 @@ Deno.test("the largest record fits the default 4 MiB limit of gRPC clients, and 
   const larger = new Uint8Array(RECORD_BYTES_DEFAULT);
   await assert.rejects(
     produce(service, { record: { ...textRecord(""), value: larger } }),
-    /Cannot append a record of 4193290 bytes: the limit is 4193280; raise --record-bytes-max/,
+    {
+      code: 8,
+      message: /4193290 bytes.* 4193280.* --record-bytes-max/,
+    },
   );
 });
 

@@ -8,6 +8,7 @@ import {
 } from "../../../../net/protocol/kafka/messages/offsets.ts";
 import { Consumers } from "../../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
+import { openTranscript } from "../../../support/texts.ts";
 import { callAs, grant, put, remove, withChanges } from "./changes.ts";
 import { setGrants } from "./grants.ts";
 import {
@@ -19,6 +20,8 @@ import {
 } from "./operation.ts";
 import { POLICIES } from "./permissions.ts";
 import { kafka, rpc } from "./requests.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const READER = "allow alice consume,produce:orders*";
 const log = "orders";
@@ -136,12 +139,7 @@ Deno.test("the dry run of grants-only names who would lose what", async () => {
     "allow carol consume:* consume:queue:orders:own",
   );
   const { notes } = await change(cluster, [put(GRANTS_ONLY)], { dryRun: true });
-  assert.deepEqual(notes.toSorted(), [
-    "a reader of a topic also needs a grant to see its cursors, its queues and their jobs, and to retry dead jobs",
-    "alice loses consume,admin:queue:orders:own",
-    "alice loses delete:group:own",
-    "alice loses produce:transaction:own-id",
-  ]);
+  assertText("the losses of grants-only", notes.toSorted());
   assert.equal(cluster.leader.replica.access.isGrantsOnly, false);
   await cluster.stop();
 });

@@ -15,6 +15,9 @@ import {
   token,
 } from "../access/changes.ts";
 import { startCluster, withGroups, withQueues } from "../access/operation.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const LINE_2 = 'line 2 of policy.csv: "p, readers, orders, consume"';
 
@@ -89,9 +92,10 @@ Deno.test("every removal reports the access that remains", () =>
 Deno.test("a note says if its resource does not exist", () =>
   withCluster(async ({ change }) => {
     await change(put(grant("allow sam consume:*")));
-    assert.deepEqual(await change(put(grant("deny sam consume:hr-*"))), [
-      "sam loses consume:hr-x (an example of a future name)",
-    ]);
+    assertText(
+      "the loss of a future name",
+      await change(put(grant("deny sam consume:hr-*"))),
+    );
   }));
 
 Deno.test("every denial reports what it breaks", () =>
@@ -101,12 +105,10 @@ Deno.test("every denial reports what it breaks", () =>
         .map(put),
     );
     const denial = grant("deny * all:orders");
-    assert.deepEqual(await change(put(denial)), [
-      "backup can no longer back up the cluster",
-      "alice loses consume,describe-configs:orders",
-      "backup loses consume:orders",
-      "bob loses produce,consume,create,admin:orders",
-    ]);
+    assertText(
+      "the losses of a denial for everyone",
+      await change(put(denial)),
+    );
     await change(
       remove(denial),
       put(role("outside")),
@@ -141,7 +143,7 @@ Deno.test("a change with a prefix names several resources, and says if there are
     ]);
     const notes = await listLosses(["t3", "t4", "t5", "t6", "t7"]);
     assert.equal(notes.length, 6);
-    assert.equal(notes[5], "the same applies to carol for further resources");
+    assertText("further losses", notes[5]);
   }));
 
 Deno.test("a grant and the state name the owner of a granted name, and imported lines", () =>
@@ -156,10 +158,7 @@ Deno.test("a grant and the state name the owner of a granted name, and imported 
     assert.deepEqual(await change(...broad.map(grant).map(put)), []);
     assert.deepEqual(await check(), []);
     const notes = await change(put(grant("allow carol consume:group:o*")));
-    assert.match(
-      notes.join("\n"),
-      /^alice owns group:own without a grant, although "allow carol consume:group:o\*" covers it.*$/,
-    );
+    assertText("a granted name that has another owner", notes.join("\n"));
     assert.deepEqual(await check(), notes);
     await change(
       put(GRANTS_ONLY),
@@ -212,11 +211,10 @@ Deno.test("explain() lists everyone who has access to a resource", () =>
       'carol consume: the rule "allow role:staff consume:o*"',
       'erin not produce: the rule "deny erin produce:*"',
     ]);
-    assert.deepEqual(await list("queue:orders:own"), [
-      "alice consume,admin: alice created it",
-      `bob consume,admin: ${root}`,
-      "carol describe: seeing it needs no grant",
-    ]);
+    assertText(
+      "the access to a queue with an owner",
+      await list("queue:orders:own"),
+    );
     await assert.rejects(list("orders", "alice"), {
       code: "permission_denied",
     });

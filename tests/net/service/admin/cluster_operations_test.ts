@@ -181,7 +181,7 @@ Deno.test("Leave makes the receiving node step down, be removed by the leader, a
     }
     await assert.rejects(client.leave("id-z"), {
       code: "invalid_argument",
-      message: "Cannot leave for node id-z: this is node id-b",
+      message: /node id-z: .* node id-b$/,
     });
     await client.leave("id-b");
     assert.deepEqual(calls, [

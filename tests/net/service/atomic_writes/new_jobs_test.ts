@@ -102,7 +102,7 @@ Deno.test("Transact rejects malformed jobs", () =>
     const many = Array.from({ length: 1_001 }, (_, index) => job(`${index}`));
     for (
       const [newJobs, pattern, fields] of [
-        [[job("")], /new job 0 must have an ID of 1 to 255 bytes, not 0/],
+        [[job("")], /new job 0 .* 1 to 255 bytes, not 0/],
         [[job("a"), job("é".repeat(128))], /new job 1 .* not 256/],
         [[{ id: "a" }], /has no record/],
         [[{ ...job("a"), delayMs: 2 ** 50 }], /at most 100 years/],

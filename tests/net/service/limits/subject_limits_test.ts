@@ -182,7 +182,10 @@ Deno.test("connections with a token and with a certificate share their subject's
   };
   const [certified, first, second] = [connect("alice"), connect(), connect()];
   first.request();
-  assert.throws(second.request, /alice is over its limit of 2 connections/);
+  assert.throws(second.request, {
+    code: "overloaded",
+    message: /alice .* 2 connections/,
+  });
   certified.request();
   first.request();
   first.close();

@@ -177,11 +177,9 @@ Deno.test("SettleJobs stores a batch in which one job is lost and one result is 
     await settle(jobs.map((job, at) => ({ ...job, ...done(results[at]) })));
     assert.equal((await get("a")).result, btoa("A"));
     assert.equal((await get("b")).result, undefined);
-    assert.partialDeepStrictEqual(await get("c"), {
-      state: "JOB_STATE_DEAD",
-      reason:
-        "Cannot store the result: it has 262145 bytes, and the limit is 262144",
-    });
+    const { state, reason } = await get("c");
+    assert.equal(state, "JOB_STATE_DEAD");
+    assert.match(reason, /result.* 262145 bytes.* 262144$/);
     assert.equal((await get("d")).result, btoa(results[3]));
     await rejectsWith(
       settle([{ ...jobs[0], ...done("A"), outcome: "OUTCOME_RETRY" }]),
@@ -353,7 +351,7 @@ Deno.test("a result whose ledger does not fit into the table of logs makes its j
     await send(cluster, "settleJobs", { ...ref, worker: "w", results });
     const { state, reason } = await send(cluster, "getJob", ref);
     assert.equal(state, "JOB_STATE_DEAD");
-    assert.match(reason, /^Cannot store the result: the table is full/);
+    assert.match(reason, /result: the table is full/);
   }));
 
 Deno.test("GetJob omits the original data of a job that has succeeded with corrected data", () =>

@@ -11,6 +11,7 @@ import { createTestCall } from "../../../support/test_service.ts";
 import { AccessCluster, toPeer } from "../access/cluster.ts";
 import { run } from "../access/operation.ts";
 import { rpc, sendHttp } from "../access/requests.ts";
+import { errorWith } from "../../../support/errors.ts";
 
 const key = new TextEncoder().encode("k");
 const call = createTestCall({ peer: toPeer("bob") });
@@ -59,7 +60,11 @@ Deno.test("getRecord() returns the newest record of a key in any partition of a 
   assert.deepEqual(await get("users/3"), ["first", 3]);
   await assert.rejects(
     get("users/1"),
-    /no record with this key in partition 1 of topic "users"/,
+    errorWith({
+      code: "not_found",
+      details: { kind: "unknown_key" },
+      message: /partition 1 of topic "users"/,
+    }),
   );
   await put("users/1");
   const { message, details } = await get("users").catch((error) => error);
@@ -100,7 +105,11 @@ Deno.test("getRecord() does not report a key as missing if a partition cannot be
   await put("users/1", "first");
   await assert.rejects(
     get("users"),
-    /partition 1 of topic "users": it is not compacted/,
+    errorWith({
+      code: "invalid_argument",
+      details: { kind: "not_compacted" },
+      message: /partition 1 of topic "users"/,
+    }),
   );
   await put("users/2", "second");
   assert.deepEqual(await get("users"), ["second", 2]);

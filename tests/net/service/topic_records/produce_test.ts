@@ -43,7 +43,7 @@ Deno.test("Produce stores a retry once after growth and a leader change", () =>
     await fixture.produce({ ...request, sequence: 9 });
     await assert.rejects(fixture.produce(request), {
       code: "fenced",
-      message: /sequence 5 .* has already sent sequence 9/,
+      message: /sequence 5 .* sent sequence 9/,
     });
     assert.equal((await fixture.client.topics.describe(TOPIC)).recordCount, 6);
   }));

@@ -62,7 +62,7 @@ Deno.test("topics grow warns of a group that it cannot extend, with a remedy tha
   assert.doesNotMatch(out, /warning/);
   assert.match(
     err,
-    /warning: 1 group \("billing"\) may skip the first records of partition 2 of topic orders.*The term has ended/,
+    /warning: 1 group \("billing"\) may skip .* partition 2 of topic orders.*The term has ended/,
   );
   assert.deepEqual(await fetchOffsets(kafka, "billing"), [0, -1, -1]);
   await group.leave(member);

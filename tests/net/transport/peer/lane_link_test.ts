@@ -17,6 +17,9 @@ import {
 } from "../../../../net/transport/peer/link_limits.ts";
 import { LaneLink } from "../../../../net/transport/peer/lane_link.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
+import { openTranscript } from "../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 class FakeSocket extends EventEmitter {
   readonly frames: string[] = [];
@@ -157,10 +160,7 @@ Deno.test("a dial times out after ten seconds", async () => {
   link.disconnect(new ProglogError("unavailable", "gone"));
   time.advance(50);
   time.advance(10_000);
-  assert.deepEqual(
-    events.at(-1),
-    "Cannot reach the peer at b:1: no response within 10000 ms",
-  );
+  assertText("a dial that times out", events.at(-1));
   link.stop();
 });
 

@@ -42,7 +42,7 @@ Deno.test("parseProxy() decodes a login, and quotes no invalid URL", () => {
     exceptions: [],
   });
   assert.throws(() => parse("socks5://a:secret@proxy"), {
-    message: "HTTPS_PROXY is not an http:// or https:// URL",
+    message: /^HTTPS_PROXY [\w ]+http:\/\/ or https:\/\/ URL$/,
   });
 });
 

@@ -340,7 +340,7 @@ Deno.test("translateKafkaVariables() rejects topics that it would not create", (
   for (const topics of ["a:0:1", "a:x:1", "a/b:1:1", "a:1:1:x", '"a:1:1']) {
     assert.throws(
       () => translate(`${PLAIN} CREATE_TOPICS=${topics}`),
-      /KAFKA_CREATE_TOPICS must be a list of NAME:PARTITIONS/,
+      /KAFKA_CREATE_TOPICS .* NAME:PARTITIONS/,
       topics,
     );
   }

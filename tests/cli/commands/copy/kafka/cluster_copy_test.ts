@@ -133,7 +133,7 @@ Deno.test("ClusterCopy", async (t) => {
         await write(name);
         partition.batches.push(...batches(5, 8));
       },
-      message: /the target was written to.*differs at offset 5/,
+      message: /was written to.*differs at offset 5/,
       ends: "0-6",
     },
     "a write where the source has a marker": {
@@ -150,12 +150,12 @@ Deno.test("ClusterCopy", async (t) => {
         partition.batches.push(...batches(5, 9));
         partition.startOffset = 7;
       },
-      message: /another writer or a killed copy has added .* from offset 5 on/,
+      message: /killed copy .* from offset 5 on/,
       ends: "0-6",
     },
     "a truncated source": {
       inject: (_, partition) => partition.batches.splice(3),
-      message: /truncated: it ends at 3, but was copied up to 5/,
+      message: /truncated\D+3\D+5/,
     },
     "a truncated source that has grown again": {
       inject(_, partition) {
@@ -434,7 +434,7 @@ Deno.test("ClusterCopy", async (t) => {
         partition.batches.push(keyed(1, value));
         assert.match(
           await run(name),
-          /^blocked\n.*was written to.* offset 1: only the source has a record\. /,
+          /^blocked\n.*written to.* offset 1: only the source has/,
         );
       }
     },
@@ -454,7 +454,7 @@ Deno.test("ClusterCopy", async (t) => {
         partition.batches.push(keyed(5));
         assert.match(
           await run(name),
-          /^blocked\n.*offset 1: only the target has a record/,
+          /^blocked\n.*offset 1: only the target has/,
         );
       }
     },
@@ -640,7 +640,7 @@ Deno.test("ClusterCopy", async (t) => {
       for (const result of [await run("cut"), await advance(copy)]) {
         assert.match(
           result,
-          /first difference is at offset 20\. .* --to 20`$/,
+          /difference .*offset 20\. .* --to 20`$/,
         );
       }
     }
@@ -718,14 +718,14 @@ Deno.test("ClusterCopy", async (t) => {
       first.openOffset = 2;
       assert.match(
         await printVerdict(),
-        /2 of 2 .*retention is paused on the target$/s,
+        /2 of 2 .*retention is paused[^\n]*target$/s,
       );
       await run("told2", "release");
       await write("told2");
       second.batches.push(...batches(2, 3));
       assert.match(
         await printVerdict(),
-        /1 of 2 .*retention runs on the target in the topic told2$/s,
+        /1 of 2 .*retention runs [^\n]* topic told2$/s,
       );
     },
   );

@@ -13,6 +13,9 @@ import {
 } from "../../../../support/kafka_client.ts";
 import { TestCluster } from "../../../support/cluster.ts";
 import { proglog } from "../../../support/proglog.ts";
+import { openTranscript } from "../../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 Deno.test("copy from Kafka", async (t) => {
   await using source = await TestCluster.start({
@@ -62,7 +65,7 @@ Deno.test("copy from Kafka", async (t) => {
     const missing = await copy("", "--kafka-config", "missing");
     assert.match(
       missing.err,
-      /properties file missing: it does not exist\.\n$/,
+      /file missing: .*not exist\.\n$/,
     );
     assert.match((await copy("/order")).err, /shows no topic "order"/);
     assert.match((await copy("/orders,x")).err, /shows no topic "x"/);
@@ -71,7 +74,7 @@ Deno.test("copy from Kafka", async (t) => {
     await source.client.topics.delete("__transaction_state");
     assert.match(
       (await copy("", "--exclude", "*")).err,
-      /shows no topic "\*" that is not excluded/,
+      /no topic "\*" .* excluded/,
     );
     const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
     const closed = `kafka://127.0.0.1:${listener.addr.port}`;
@@ -100,13 +103,10 @@ Deno.test("copy from Kafka", async (t) => {
   await t.step("copies all topics, and ends with the verdict", async () => {
     const { code, out, err } = await copy("", "--exclude", "default,def*");
     assert.deepEqual([code, err], [0, ""]);
-    assert.deepEqual(out.replace(/(It is proglog).*/, "$1").split("\n"), [
-      "Verified 3 records: 1 of 1 partitions are equal",
-      "Groups that can move now: billing",
-      "Note: source: It is proglog",
-      "Producers can switch: the target has all records of the topic orders",
-      "",
-    ]);
+    assertText(
+      "the verdict of a complete copy",
+      out.replace(/(It is proglog).*/, "$1").split("\n"),
+    );
     assert.deepEqual(await target.values("orders"), ["a", "b", "c"]);
     const { labels } = await target.client.logs.describe("orders");
     assert.deepEqual(Object.keys(labels), ["copy.kafka"]);

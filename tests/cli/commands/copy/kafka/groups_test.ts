@@ -4,7 +4,10 @@ import { copyGroups } from "../../../../../cli/commands/copy/kafka/groups.ts";
 import { ALTER_SHARE_GROUP_OFFSETS } from "../../../../../net/protocol/kafka/messages/share_groups.ts";
 import { GroupClient } from "../../../../net/gateway/kafka/support/group_client.ts";
 import { HeartbeatMember } from "../../../../support/heartbeat_member.ts";
+import { openTranscript } from "../../../../support/texts.ts";
 import { withSecuredTarget, withSides } from "./sides.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 /** Defines a test with the topic "orders", which has 10 records on the source. */
 function testGroups(
@@ -35,9 +38,6 @@ function testGroups(
       await run({ copy, there, here, source, target, clusters });
     }));
 }
-
-const DIVERGED =
-  "g: It has offsets of its own on the target, but members or other offsets on the source; stop any consumers there. On the target, it may repeat what they have read";
 
 testGroups(
   "copyGroups() follows the source once the records are copied",
@@ -80,10 +80,9 @@ for (
       await move(context);
       assert.deepEqual(await copy(), ["g moved"]);
       await there.commit("orders", 8);
-      assert.deepEqual(await copy(10, { history: new Map() }), [
-        "g moved",
-        DIVERGED,
-      ]);
+      const [verdict, ...notes] = await copy(10, { history: new Map() });
+      assert.equal(verdict, "g moved");
+      assertText("a group that has moved on both sides", notes);
       assert.equal(await here.fetch("orders"), 5);
     },
   );
@@ -255,7 +254,7 @@ for (
       await join(context);
       assert.match(
         (await context.copy()).join("\n"),
-        /^g: It has no offset within the source's records in orders, /,
+        /^g: .*no offset within .* orders, /,
       );
     },
   );

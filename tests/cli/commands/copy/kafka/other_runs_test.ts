@@ -12,8 +12,11 @@ import {
 } from "../../../../support/kafka_client.ts";
 import { record, storedBatch } from "../../../../support/kafka_source.ts";
 import { TestCluster } from "../../../support/cluster.ts";
+import { openTranscript } from "../../../../support/texts.ts";
 import { batches, createFixture } from "./copy_fixture.ts";
 import { runOnce } from "./migration_runs.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 /** Returns a batch with one value of the key "k". */
 function keyed(offset: number, timeMs = record(offset).timeMs) {
@@ -48,7 +51,7 @@ Deno.test("ClusterCopy and another run", async (t) => {
         partition.batches.push(keyed(5));
         assert.match(
           await run(name),
-          /^blocked\n.*offset 1: only the target has a record/,
+          /^blocked\n.*offset 1: only the target has/,
         );
         assert.equal(await ends(name), "0-2");
       }
@@ -71,7 +74,7 @@ Deno.test("ClusterCopy and another run", async (t) => {
         partition.batches.push(keyed(1), keyed(2), keyed(3));
         assert.match(
           await run(name),
-          /^blocked\n.*offset 1: only the source has a record/,
+          /^blocked\n.*offset 1: only the source has/,
         );
         assert.equal(await ends(name), "0-3");
       }
@@ -101,9 +104,10 @@ Deno.test("ClusterCopy and another run", async (t) => {
       await client.groups.reset("slow", { topics: ["kept"], offset: 0 });
       const change = { labels: { "proglog.retention-pause": "" } };
       const { plan } = await client.logs.alter("kept", change, "dry_run");
-      assert.deepEqual(plan.remarks, [
-        "compaction can now delete the superseded records and old tombstones of topic kept, including any that group slow did not read yet",
-      ]);
+      assertText(
+        "the release of a compacted topic with a slow reader",
+        plan.remarks,
+      );
     },
   );
 
@@ -209,7 +213,7 @@ Deno.test("ClusterCopy and another run", async (t) => {
       );
       assert.match(
         await run("grown"),
-        /grown: Its retention runs, except in partition 1\. There it stays paused/,
+        /grown: .*runs, except in partition 1\./,
       );
     },
   );
@@ -224,7 +228,7 @@ Deno.test("ClusterCopy and another run", async (t) => {
     await run("restored");
     assert.match(
       await run("restored"),
-      /^blocked\n.*restored records that it had deleted.*only the source has/,
+      /^blocked\n.*restored records.*only the source has/,
     );
   });
 

@@ -105,7 +105,7 @@ Deno.test("a verdict does not call a partition equal that the copy could not rea
   assert.equal(await runCopy(copy, reporter).finally(() => end.abort()), 1);
   const [{ partitions }, [line]] = output;
   assert.match(partitions[1].error, /Cannot read partition 1 of topic half/);
-  assert.match(line, /1 of 2 partitions are equal, as far as they are copied/);
+  assert.match(line, /1 of 2 .*equal, as far as/);
 });
 
 Deno.test("a share group whose topics cannot be read blocks no switch", async () => {

@@ -58,7 +58,7 @@ Deno.test("a remedy deletes nothing while a transaction withholds records", () =
     ownRecords: findOwnRecords([partition.log], [partition]),
   };
   const remedy = formatConflictRemedy(topic, [], createCopiedGroups());
-  assert.match(remedy, /wait until their open transaction has ended/);
+  assert.match(remedy, /wait until .*open transaction/);
   assert.doesNotMatch(remedy, /topics delete/);
 });
 

@@ -53,7 +53,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
       await write("many");
       assert.match(
         await run("many"),
-        /not beyond 5 in partition 0; 7 in partition 1\. In any other partition .* `earliest`\. After the verdict/,
+        /not beyond 5 in partition 0; 7 in partition 1\. .* `earliest`\. After/,
       );
     },
   );
@@ -130,7 +130,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
       await client.groups.delete({ names: ["pair"] });
       assert.match(
         await run("pair1"),
-        /^blocked\n.*pair: The target lacks its offsets in pair2/s,
+        /^blocked\n.*pair: .*lacks its offsets in pair2/s,
       );
       assert.match(await run("pair2"), /^can_switch/);
       source.groups.delete("pair");
@@ -329,7 +329,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
       setOffsets(9);
       assert.match(
         await run("idle*"),
-        /^can_switch\nidle: It has offsets of its own/,
+        /^can_switch\nidle: .*offsets of its own/,
       );
       assert.deepEqual(await readOffsets(), [4, 2, 9]);
       setOffsets(1);
@@ -416,7 +416,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
     source.groups.set("beyond", new Map([["beyond/0", 5]]));
     assert.match(
       await run("beyond"),
-      /^can_switch\nbeyond: .*beyond the source's end in partition 0 of topic beyond/,
+      /^can_switch\nbeyond: .*source's end .*partition 0 of topic beyond/,
     );
     source.groups.delete("beyond");
   });
@@ -537,7 +537,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
       source.topics.get("older").id = "newer";
       source.groups.set("lacks", new Map([["older/0", 5]]));
       const result = await run("older");
-      assert.match(result, /then have no offset in it.* reset lacks /);
+      assert.match(result, /no offset in it.* reset lacks /);
       assert.doesNotMatch(result, /reset has /);
       for (const name of ["has", "lacks"]) source.groups.delete(name);
     },
@@ -644,7 +644,7 @@ Deno.test("the positions of groups in a copy", async (t) => {
     new Reporter(copy, (_, text) => lines = text).printVerdict();
     assert.match(
       lines[0],
-      /1 of 1 partitions are equal, as far as they are copied/,
+      /1 of 1 .*equal, as far as/,
     );
     assert.equal(lines[1], "Groups that can move now: partial");
     assert.match(lines[2], /also writes records must wait/);

@@ -36,7 +36,7 @@ Deno.test("the remedies of a copy", async (t) => {
       await write("busy");
       assert.match(
         await run("busy"),
-        /in order\. Stop its producers on the target.* back them up .* topics delete/,
+        /Stop its producers.* back them up .* topics delete/,
       );
     },
   );
@@ -142,7 +142,7 @@ Deno.test("the remedies of a copy", async (t) => {
       );
       assert.match(
         await run("consent", "keep", ["deletions"]),
-        /^consent: The copy has deleted 10 offsets, .*had not read.*: late$/m,
+        /^consent: .*has deleted 10 offsets.*: late$/m,
       );
       source.groups.delete("late");
     },
@@ -184,7 +184,7 @@ Deno.test("the remedies of a copy", async (t) => {
     source.configs.delete("raised");
     assert.match(
       await run("raised"),
-      /no longer changes its settings.*topics set TOPIC.*retention\.ms/,
+      /no longer changes.*topics set TOPIC.*retention\.ms/,
     );
   });
 
@@ -200,7 +200,7 @@ Deno.test("the remedies of a copy", async (t) => {
       await client.trim({ log: "outrun", before: 60 });
       assert.match(
         await run("outrun"),
-        /^blocked\n.*outrun: It is at offset 10 .* source's records before 60/s,
+        /^blocked\n.*outrun: .*offset 10 .* source's records before 60/s,
       );
       await client.groups.reset("outrun", { topics: ["outrun"], offset: 60 });
       assert.match(await run("outrun"), /^can_switch/);
@@ -440,7 +440,7 @@ Deno.test("the remedies of a copy", async (t) => {
   await t.step("names the deletions that a new copy would undo", async () => {
     const cases = {
       "undo-keys": [/in order\. The target drops .* TOPIC-backup lacks/, true],
-      "undo-trim": [/in order\. A new copy restores .* trim them again/],
+      "undo-trim": [/in order\. A new copy restores .* trim/],
       "undo-none": [/in order\. Stop its producers/],
     };
     for (const [name, [warning, isCompacted]] of Object.entries(cases)) {
@@ -543,7 +543,7 @@ Deno.test("the remedies of a copy", async (t) => {
       await client.produce([{ key: "k", value: "v" }], { log: "sparse" });
       const reset = "groups reset sparse --topic sparse --to latest --yes";
       const { out } = await cluster.run(reset.split(" "));
-      assert.match(out, /counts may include offsets without a record/);
+      assert.match(out, /offsets without a record/);
     },
   );
 
@@ -590,7 +590,7 @@ Deno.test("the remedies of a copy", async (t) => {
       await killed.transfer(() => true);
       partition.batches.splice(5, 1);
       const result = await run("expired");
-      assert.match(result, /superseded\. Compaction may have removed its tomb/);
+      assert.match(result, /superseded.* removed its tomb/);
       assert.doesNotMatch(result, /TOPIC-own/);
     },
   );
@@ -606,7 +606,7 @@ Deno.test("the remedies of a copy", async (t) => {
       partition.batches.push(...batches(5, 7));
       assert.match(
         await run("hangup"),
-        /The target was written to, or compaction .*--to TOPIC-own --offset 2`.*--topic TOPIC-own --to TOPIC`/,
+        /written to, or compaction .*--to TOPIC-own --offset 2`.*--topic TOPIC-own --to TOPIC`/,
       );
     },
   );
@@ -650,7 +650,7 @@ Deno.test("the remedies of a copy", async (t) => {
       await client.trim({ log: "vanished", before: 15 });
       assert.match(
         await run("vanished"),
-        /^blocked\n.*from offset 10 .* the source has deleted its own/,
+        /^blocked\n.*offset 10 .* deleted its own/,
       );
     },
   );

@@ -6,6 +6,9 @@ import {
   insertTopic,
   judge,
 } from "../../../../../cli/commands/copy/kafka/report.ts";
+import { openTranscript } from "../../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 Deno.test("judge() names the topics that are written or have an open transaction", () => {
   const partitions = [["done", 5, 5], ["written", 9, 9], ["held", 5, 9]].map(
@@ -25,10 +28,7 @@ Deno.test("judge() names the topics that are written or have an open transaction
     problems: [],
   });
   assert.equal(event, "caught_up");
-  assert.match(
-    text,
-    /^The copy is correct so far\..* in written, held \(open transaction\)$/,
-  );
+  assertText("a copy of topics that are still written", text);
 });
 
 Deno.test("judge() does not blame the producers for a copy that has not finished", () => {

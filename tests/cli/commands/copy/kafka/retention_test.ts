@@ -105,7 +105,7 @@ Deno.test("the pause of a copy from Kafka", async (t) => {
       await copy.forEachTopic((topic) => topic.finish("release"));
       assert.match(
         copy.listFindings().problems[0].message,
-        /Check that these readers keep up.*: sized$/,
+        /readers keep up.*: sized$/,
       );
       source.groups.delete("sized");
     },
@@ -144,7 +144,7 @@ Deno.test("the pause of a copy from Kafka", async (t) => {
       copy.options.follow = false;
       assert.match(
         await advance(copy),
-        /retention runs, it deletes records that the source keeps/,
+        /deletes records that the source keeps/,
       );
     },
   );

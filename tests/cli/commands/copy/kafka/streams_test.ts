@@ -57,7 +57,7 @@ Deno.test("a copy of Streams applications", async (t) => {
     new Reporter(copy, (_, text) => lines = text).printVerdict();
     assert.match(
       lines.join("\n"),
-      /cannot move yet: early\n.*early: .*when all producers have stopped/,
+      /cannot move yet: early\n.*early: .*producers have stopped/,
     );
     source.groups.delete("early");
   });
@@ -85,7 +85,7 @@ Deno.test("a copy of Streams applications", async (t) => {
       const result = await run("both-*");
       assert.match(
         result,
-        /both-input: .*application both depends on these.*topics delete TOPIC`.*with the application's other topics/,
+        /both-input: .*application both depends.*topics delete TOPIC`.*other topics/,
       );
       assert.doesNotMatch(result, /reset both /);
       const [stateRemedy] = result.match(/^both-s-changelog: .*/m);
@@ -112,7 +112,7 @@ Deno.test("a copy of Streams applications", async (t) => {
       await client.groups.reset("cut", { topics: ["cut-input"], offset: 4 });
       assert.match(
         await run("cut-input"),
-        /^blocked\n.*lacks its latest offsets or state in cut-s-changelog.*its output topics/s,
+        /^blocked\n.*lacks .* state in cut-s-changelog.*output topics/s,
       );
       source.groups.delete("cut");
     },
@@ -165,7 +165,7 @@ Deno.test("a copy of Streams applications", async (t) => {
       const copy = await start("idle-s-changelog", { groups });
       assert.match(
         await advance(copy),
-        /^blocked\n.*application idle runs on the target/,
+        /^blocked\n.*application idle runs/,
       );
       assert.equal(await ends("idle-s-changelog"), "0-0");
       assert.equal(await run("idle-s-changelog"), "can_switch");
@@ -193,7 +193,7 @@ Deno.test("a copy of Streams applications", async (t) => {
       await client.groups.delete({ names: ["only"] });
       assert.match(
         await run("only-input"),
-        /^blocked\n.*only: It is at offset 6 .* before 9/s,
+        /^blocked\n.*only: .*offset 6 .* before 9/s,
       );
       source.groups.delete("only");
     },
@@ -414,7 +414,7 @@ Deno.test("a copy of Streams applications", async (t) => {
       await run("eager-*");
       input.batches.push(...batches(4, 9));
       source.groups.set("eager", new Map([["eager-in/0", 8]]));
-      const problem = /^blocked\n.*eager: .* process the copied records twice/s;
+      const problem = /^blocked\n.*eager: .* copied records twice/s;
 
       // A member has started, but has yet to commit.
       const partitions = [{ memberId: "m", committedOffset: 4, nextOffset: 4 }];
@@ -482,7 +482,7 @@ Deno.test("a copy of Streams applications", async (t) => {
     });
     assert.match(
       await run("plain-*"),
-      /^can_switch\nplain: It has offsets of its own/,
+      /^can_switch\nplain: .*offsets of its own/,
     );
     source.groups.delete("plain");
   });

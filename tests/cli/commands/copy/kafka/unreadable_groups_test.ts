@@ -13,7 +13,7 @@ Deno.test("ClusterCopy and a group without readable offsets", async (t) => {
     source.deniedGroups.add("billing");
     assert.match(
       await run("orders"),
-      /^blocked\nbilling: .*AUTHORIZATION_FAILED.*Grant Describe on the group$/,
+      /^blocked\nbilling: .*AUTHORIZATION_FAILED.*Grant Describe/,
     );
     source.deniedGroups.clear();
     assert.equal(await run("orders"), "can_switch");

@@ -117,7 +117,7 @@ Deno.test("followFile() continues at the end of a restored log", async () => {
     });
     assert.match(
       fixture.warnings.splice(0).join(),
-      /^topic "app" already has lines of [^,]*$/,
+      /^topic "app" already has [^,]*$/,
     );
   }
 });

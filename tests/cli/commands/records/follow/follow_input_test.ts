@@ -15,6 +15,9 @@ import {
 } from "../../../../../cli/commands/records/text_input.ts";
 import { FollowFixture } from "../../../support/follow_fixture.ts";
 import { proglog } from "../../../support/proglog.ts";
+import { openTranscript } from "../../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 /** Returns the records that `produce < FILE` makes of a Latin-1 string. */
 async function recordsOfStdin(text: string, delimiter?: Uint8Array) {
@@ -93,9 +96,7 @@ Deno.test("followFile() reports CR line ends once", async () => {
   await fixture.start();
   fixture.write("c\r");
   await fixture.run();
-  assert.deepEqual(fixture.warnings, [
-    "app.log has no newline: use --delimiter '\\r' to split it",
-  ]);
+  assertText("a file with CR line ends", fixture.warnings);
 });
 
 Deno.test("followFile() skips the hole that a writer without O_APPEND leaves", async () => {
@@ -131,9 +132,7 @@ Deno.test("followFile() stops at a line that no agent accepts, and skips it on r
   fixture.write("end\nafter\n");
   await fixture.runOnce({ skipInvalid: true });
   assert.deepEqual(fixture.records, ["before", "after"]);
-  assert.deepEqual(fixture.warnings, [
-    `skipped the line at byte 7 of app.log: it is longer than ${LINE_BYTES_MAX} bytes`,
-  ]);
+  assertText("a skipped long line", fixture.warnings);
 });
 
 Deno.test("followFile() follows a file with a name of 255 bytes", async () => {

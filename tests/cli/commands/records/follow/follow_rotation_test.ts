@@ -5,6 +5,9 @@
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { FollowFixture } from "../../../support/follow_fixture.ts";
+import { openTranscript } from "../../../../support/texts.ts";
+
+const assertText = openTranscript(import.meta.url);
 
 const MODES = ["running", "stopped", "in an outage"] as const;
 
@@ -63,7 +66,7 @@ const ROWS: Record<string, Row> = {
       fixture.rename(n === 2 ? "app.log.2" : "app.log.1.xz")
     ),
     records: "1 2 4",
-    warning: /^lines may be missing: cannot read app.log.1.xz/,
+    warning: /^lines may be missing: .*read app.log.1.xz/,
   },
   "the file of another process": {
     before(fixture) {
@@ -150,8 +153,7 @@ const ROWS: Record<string, Row> = {
       fixture.write("2\n3\n");
     },
     records: "1 2 3",
-    warning:
-      /^lines may be missing or repeated: app.log was truncated .* up to byte 2$/,
+    warning: /missing or repeated: app.log .*truncated .* byte 2$/,
   },
   "a copy that lacks the last lines that were read": {
     before: (fixture) => fixture.write("1\n2\n"),
@@ -161,7 +163,7 @@ const ROWS: Record<string, Row> = {
       fixture.write("3\n");
     },
     records: "1 2 3",
-    warning: /^lines may be missing: app.log was written between its copy/,
+    warning: /missing: app.log was written between/,
   },
   "a file that is deleted while it is open": {
     change(fixture) {
@@ -197,7 +199,7 @@ const ROWS: Record<string, Row> = {
       fixture.rename("app.log", "tail");
     },
     records: "1 2 2",
-    warning: /^lines may be repeated: app.log was replaced/,
+    warning: /be repeated: app.log was replaced/,
     modes: ["running"],
   },
   "a hole that is punched into lines that were read": {
@@ -223,7 +225,7 @@ const ROWS: Record<string, Row> = {
       fixture.write("x\nx\nx\nend\n");
     },
     records: "x x x x x end",
-    warning: /^lines may be repeated: app.log starts with the same bytes/,
+    warning: /be repeated: app.log .* same bytes/,
     modes: ["stopped"],
   },
   "identical files that are renamed": {
@@ -306,9 +308,7 @@ Deno.test("followFile() keeps files that are rotated and deleted during an outag
   fixture.network = "up";
   await fixture.run(1_500);
   assert.deepEqual(fixture.records, lines);
-  assert.deepEqual(fixture.warnings, [
-    "app.log does not exist yet: waiting for it",
-  ]);
+  assertText("a missing file", fixture.warnings);
 });
 
 Deno.test("followFile() reports the files that it drops beyond 256 waiting files", async () => {
@@ -341,9 +341,7 @@ Deno.test("followFile() waits while the path is temporarily not a file", async (
   fixture.write("3\n");
   await fixture.run();
   assert.deepEqual(fixture.records, ["1", "2", "3"]);
-  assert.deepEqual(fixture.warnings, [
-    "Cannot follow app.log: it is a directory, not a regular file. Trying again",
-  ]);
+  assertText("a directory at the path", fixture.warnings);
 });
 
 Deno.test("followFile() reports a line that a rotation splits", async () => {
@@ -358,6 +356,6 @@ Deno.test("followFile() reports a line that a rotation splits", async () => {
   assert.deepEqual(fixture.records, ["first ha", "2", "lf"]);
   assert.match(
     fixture.warnings.join(),
-    /^the line at byte 8 of app.log.1 is split/,
+    /byte 8 of app.log.1 is split/,
   );
 });

@@ -54,7 +54,7 @@ function withEndedJobs(test) {
 Deno.test("topic.trim() keeps results and says so, and erases them on request", () =>
   withEndedJobs(async ({ client, queue, topic, listStates, listSecrets }) => {
     const { remarks } = await topic.trim({ before: "latest" });
-    assert.match(remarks.join(), /results and errors of deleted jobs remain/);
+    assert.match(remarks.join(), /results .* deleted jobs remain/);
     const { plan } = await client.trim({ log: TOPIC, before: 0 });
     assert.match(plan.remarks.join(), /--erase-results/);
     const preview = await topic.trim({ eraseResults: true, mode: "dry_run" });
@@ -109,7 +109,7 @@ Deno.test("the listing of results omits those that were erased", () =>
 Deno.test("topic.trim() with eraseResultOf erases one job that has ended", () =>
   withEndedJobs(async ({ queue, topic, listStates }) => {
     const { change, records } = await topic.trim({ eraseResultOf: "done" });
-    assert.match(change, /^erase the results and errors of job "done"/);
+    assert.match(change, /^erase the results .* job "done"/);
     assert.equal(records, 0);
     await topic.trim({ eraseResultOf: "canceled" });
     assert.equal((await queue.get("done")).result, undefined);

@@ -28,7 +28,7 @@ Deno.test("produce reports ignored stdin, does not read that of a loop, and stor
   await run(`${loop} < file`, /^$/);
   await run(`cat file | ${loop}`, /^$/);
 
-  await run('"$@" logs create orders', /^$/);
+  await run('"$@" topics create orders', /^$/);
   for (
     const script of [
       '"$@" produce orders',

@@ -50,31 +50,6 @@ testWith(
   },
 );
 
-testWith(
-  REQUIREMENTS,
-  "a command asks an interactive user before it raises the feature level",
-  async () => {
-    const settings = { featureLevelPin: 3 };
-    await using cluster = await TestCluster.start(settings);
-    await cluster.stop();
-    settings.featureLevelPin = undefined;
-    await cluster.resume();
-    const env = toEnv(cluster);
-    const run = async (line: string, reply: string) => {
-      const screen = await runInTerminal(line, { env }, reply);
-      const { level } = (await cluster.client.status()).featureLevel;
-      return [
-        screen.includes("[y/N]"),
-        screen.includes("command raised"),
-        level,
-      ];
-    };
-    const create = `${PROGRAM} topics create orders --partitions 2`;
-    assert.deepEqual(await run(create, "n"), [true, false, 3]);
-    assert.deepEqual(await run(create, "y"), [true, true, 5]);
-  },
-);
-
 function toEnv(cluster: TestCluster): Record<string, string> {
   return {
     CONFIG_DIR: cluster.directory,

@@ -55,7 +55,7 @@ for (const [name, source] of Object.entries(sources)) {
   }
 }
 const create = () => Object.assign({ first: 1 }, { second: 2 });
-console.log(%HaveSameMap(create(), create()));
+console.log(eval("%HaveSameMap(create(), create())"));
 `;
 
 /** Returns the source of each chunk in a bundle, by name. */

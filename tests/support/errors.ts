@@ -6,7 +6,7 @@ import {
   isProglogError,
 } from "../../core/errors.ts";
 
-/** What a test expects of a `ProglogError`. */
+/** The code and the details that a test expects of a `ProglogError`. */
 export interface ExpectedError {
   readonly code: ErrorCode;
   /** Some of the details, such as the kind. The error may have more. */

@@ -470,9 +470,9 @@ Deno.test("findProblems() does not blame a node for a CA that this machine may l
 
 Deno.test("describeOvercount() warns if a plan counts a voter that does not respond", () => {
   const nodes = [
-    { name: "a", status: {} },
+    { name: "a", status: { failedChecks: [] } },
     { name: "b" },
-    { name: "c", status: {} },
+    { name: "c", status: { failedChecks: [] } },
   ];
   const describe = (reachable: number) =>
     describeOvercount(

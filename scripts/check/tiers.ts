@@ -4,7 +4,7 @@
  * - "test" needs only Deno and npm packages. Its budget is 5 minutes on two
  *   cores.
  * - "ci" needs other programs, root and the git history. With the installation
- *   and the first tier, its budget is 25 minutes.
+ *   and the first tier, it takes about 30 minutes.
  * - "ecosystem" runs third-party applications and test suites.
  * - "soak" has no budget. Its task also repeats the other tiers, with other
  *   seeds, all releases and tests of full size.

@@ -253,12 +253,21 @@ Deno.test("dead letters are written and retried for the subject that has filled 
     },
   ));
 
-Deno.test("a requeue that fails at a limit appends no job", () => {
+Deno.test("a retry or requeue that fails at a limit appends no job", () => {
   const tableLimits = { cursors: 1 };
   return withTenants({ tableLimits }, async ({ filler: { client } }) => {
     await createJob(client);
     await new TestWorker(client).kill(1);
     tableLimits.cursors = 0;
+    const error = { code: "too_large" };
+    await assert.rejects(
+      client.queues.retryJobs({ ...MAIL, offsets: [0] }),
+      error,
+    );
+    assert.equal(
+      (await client.queues.job({ ...MAIL, offset: 0 })).state,
+      "dead",
+    );
     await assert.rejects(client.queues.requeue("jobs"), { code: "too_large" });
     assert.deepEqual(await readValues(client), ["a"]);
   });

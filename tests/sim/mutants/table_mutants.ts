@@ -21,11 +21,15 @@ export const TABLE_MUTANTS: readonly Mutant[] = [
     find: " + reserved.get(subject)",
     replace: "",
   }),
-  killedBy([AGENT_TEST, "appends no job"], "append_a_retried_job_first", {
-    file: "net/service/queues/jobs/job_changes.ts",
-    find: "await deadLetterLog.prepareResolve();",
-    replace: "",
-  }),
+  killedBy(
+    ["tests/net/service/queues/partial_change_test.ts", "fails after a write"],
+    "append_a_retried_job_first",
+    {
+      file: "net/service/queues/jobs/job_changes.ts",
+      find: "await deadLetterLog.prepareResolve();",
+      replace: "",
+    },
+  ),
   killedBy(
     ["tests/core/migration/rules_test.ts", "hasTableHeadroom"],
     "apply_the_headroom_at_every_level",
